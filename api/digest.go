@@ -126,6 +126,8 @@ type Digest struct {
 	Repeated bool `msgpack:"rpt,omitempty" json:"-"`
 	// HomeZones is the leader's setting home_zones.
 	HomeZones bool `msgpack:"hz,omitempty" json:"home_zones,omitempty"`
+	// Health is nil up to 0.7.0.
+	Health *ZoneHealth `msgpack:"h,omitempty" json:"health,omitempty"`
 	// Release is that of the zone's leader. It is empty up to 0.6.0.
 	Release string `msgpack:"rel,omitempty" json:"release,omitempty"`
 	// PullsShares is always true. Without it, coordinators of 0.4.0 would announce the whole table of shares.

@@ -243,7 +243,7 @@ func (e *Extras) validate(rt Runtime) error {
 			clip(e.Isolation), strings.Join(Isolations, ", "))
 	}
 	for _, zone := range e.Sites[:min(len(e.Sites), maxOrigins)] {
-		v.Add(CheckName("zone", zone))
+		v.Add(CheckZonePattern(zone))
 	}
 	v.Require(!e.SingleServer || e.Web != nil, "single server: only for web servers")
 	v.Require(!e.SingleServer || len(e.Sites) == 1, "single server in %d zones: want one zone", len(e.Sites))

@@ -187,7 +187,7 @@ func (r *Resource) Validate() error {
 	}
 	v.Add(CheckResourceName(r.Kind, r.Name))
 	if s := r.Schedule; s != nil {
-		v.Add(CheckTarget(s.Function), CheckName("zone", s.Zone))
+		v.Add(CheckTarget(s.Function), CheckZonePattern(s.Zone))
 		v.Require(s.Cron != "" && len(s.Cron) <= maxText, "cron expression of %d bytes: want 1-%d", len(s.Cron), maxText)
 		v.Require(len(s.TimeZone) <= MaxNameLen, "time zone %q: want a name like Europe/Berlin", clip(s.TimeZone))
 		v.Require(len(s.Payload) <= MaxSchedulePayload,

@@ -51,6 +51,8 @@ func (l *TenantLimits) ZonesOf(f *Function) (zones []string, all bool) {
 		return f.Sites, len(f.Sites) == 0
 	case len(f.Sites) == 0:
 		return l.Zones, false
+	case f.HasZonePattern():
+		return slices.DeleteFunc(slices.Clone(l.Zones), func(zone string) bool { return !ZoneAllowed(f.Sites, zone) }), false
 	}
 	return slices.DeleteFunc(slices.Clone(f.Sites), func(zone string) bool { return !l.AllowsZone(zone) }), false
 }

@@ -47,3 +47,9 @@ func (c *Client) RenewCertificates(ctx context.Context, zone, machine string, re
 	r := request{method: http.MethodPut, path: certificatesPath(zone, machine), idempotent: true}
 	return c.sendJSON(ctx, r, renewed, nil)
 }
+
+// FunctionZones says which version of a function runs in each zone.
+func (c *Client) FunctionZones(ctx context.Context, name string) (out api.FunctionZones, err error) {
+	err = c.get(ctx, "/v1/functions/"+url.PathEscape(name)+"/zones", &out)
+	return out, err
+}

@@ -31,6 +31,10 @@ type Schedule struct {
 	Problem string `json:"problem,omitempty"`
 	// StateError says why the runs and counts are unknown.
 	StateError string `json:"state_error,omitempty"`
+	// Zones and Notes are only set if Zone is a pattern. Zones has "ok", "failing: REASON", "missing" or "unknown" for
+	// each zone, and Notes sum up those that are not "ok". The counts above are sums, and Recent is empty.
+	Zones map[string]string `json:"zones,omitempty"`
+	Notes []string          `json:"notes,omitempty"`
 	// Warnings are only set by PutSchedule, PauseSchedule and ResumeSchedule.
 	Warnings []string `json:"warnings,omitempty"`
 }

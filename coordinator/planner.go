@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/places"
 )
 
 // Limits.
@@ -83,6 +84,8 @@ type zone struct {
 	known    time.Time // when this replica learned of the zone
 	pending  []ModelUpdate
 	newest   ModelUpdate // highest (epoch, seq) so far, without its trees
+	// clonedUntil is when ZoneStatus.Cloned expires.
+	clonedUntil time.Time
 }
 
 // Planner is the state machine. Create it with New.
@@ -196,11 +199,25 @@ func (p *Planner) onDigest(now time.Time, d *api.Digest) {
 		p.dropped++
 		return
 	}
+	z.detectClone(now, d)
 	confirmsLast := d.Repeated && d.Epoch == z.digest.Epoch && d.Seq == z.digest.Seq
 	if !z.digestAt.IsZero() && !d.Newer(&z.digest) && !confirmsLast {
 		return
 	}
 	z.digest, z.digestAt, p.gotDigest = *d, now, true
+}
+
+// detectClone compares a joined site's digest with the last one. Two machines with one join file have different
+// generations, and copies of one disk have conflicting marks. A new disk clears the finding until the old one reports.
+func (z *zone) detectClone(now time.Time, d *api.Digest) {
+	switch last := &z.digest; {
+	case !places.Of(d).Confined() || d.Repeated:
+	case d.Epoch.Generation > last.Epoch.Generation:
+		z.clonedUntil = time.Time{}
+	case d.Epoch.Generation < last.Epoch.Generation,
+		d.Health != nil && last.Health != nil && d.Health.Disk.IsCopyOf(last.Health.Disk):
+		z.clonedUntil = now.Add(ForgetAfter)
+	}
 }
 
 func (p *Planner) fresh(now time.Time, z *zone) bool {
@@ -246,17 +263,37 @@ type ZoneStatus struct {
 	Digest    api.Digest
 	// Pending is the number of the zone's updates that wait for a merge.
 	Pending int
-	// Generation is catalog.Zone.Generation. NeverLinked marks a joined site that the catalog has only as a resource.
-	// The planner sets neither.
-	NeverLinked bool   `json:",omitempty"`
-	Generation  uint64 `json:",omitempty"`
+	// Silence is Age, or without a digest the time since this replica has learned of the zone.
+	Silence time.Duration `json:",omitempty"`
+	// Cloned means that two machines have reported as this joined site within ForgetAfter.
+	Cloned bool `json:",omitempty"`
+
+	// The shell adds the rest from the catalog. Generation is that of catalog.Zone, and JoinedSite is empty for other
+	// places. Behind means that the zone is known to lack a deployment, or another change by a user.
+	Generation uint64 `json:",omitempty"`
+	JoinedSite string `json:",omitempty"`
+	Behind     bool   `json:",omitempty"`
+}
+
+// Has reports whether the zone is known to have a revision of the catalog, with all code.
+func (z *ZoneStatus) Has(revision uint64) bool {
+	return z.Digest.Health != nil && z.Digest.Health.Revision >= revision && z.Digest.Copying == 0
+}
+
+// Place returns the name of the zone's place, or "" if that is not known.
+func (z *ZoneStatus) Place() string {
+	if z.HasDigest || z.Digest.Site != "" {
+		return places.Of(&z.Digest).Name()
+	}
+	return z.JoinedSite
 }
 
 // States of a zone.
 const (
-	ZoneLive    = "live"
-	ZoneSilent  = "silent"  // for Age; its last digest no longer counts
-	ZoneUnheard = "unheard" // no digest since this replica started
+	ZoneLive     = "live"
+	ZoneSilent   = "silent"   // for Age; its last digest no longer counts
+	ZoneUnheard  = "unheard"  // no digest since this replica started
+	ZoneUnlinked = "unlinked" // of a joined site that has never reported; the planner does not know it
 )
 
 // Status lists all zones of the catalog, in order of name. It works on every replica.
@@ -265,7 +302,8 @@ func (p *Planner) Status(now time.Time) []ZoneStatus {
 	for _, z := range p.zones {
 		s := ZoneStatus{
 			Name: z.name, State: ZoneUnheard, HasDigest: !z.digestAt.IsZero(), Stale: !p.fresh(now, z),
-			Digest: z.digest, Pending: len(z.pending),
+			Digest: z.digest, Pending: len(z.pending), Silence: min(now.Sub(z.digestAt), now.Sub(z.known)),
+			Cloned: now.Before(z.clonedUntil),
 		}
 		if s.HasDigest {
 			s.Age, s.State = now.Sub(z.digestAt), ZoneLive

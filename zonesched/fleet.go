@@ -56,6 +56,8 @@ type fleet struct {
 	healthyMbps    float64 // what a healthy node gets from the store, or 0; see slowdownloads.go
 	storeDownloads int     // ordered ones in progress
 	lastDownloadID int64
+
+	runs zoneRuns
 }
 
 func newFleet(cfg *Config, rng *rand.Rand, t *term.Term) fleet {

@@ -14,6 +14,7 @@ import (
 // A function is pinned if api.Extras.Sites names the zones where it may run. In all other zones it fits no node, so
 // nothing runs or prewarms it there. Its calls have no other place to go, so they need no capacity in a grant: the zone
 // that receives them admits or rejects them like its own. A tenant's limit on zones pins all its functions.
+// The core sees no pattern of zones: see api.Function.InZone.
 
 func (f *function) pinned() bool {
 	return len(f.spec.Sites) > 0 || f.account != nil && len(f.account.Limits.Zones) > 0
@@ -43,6 +44,10 @@ func (fl *fleet) excludes(spec *api.Function) bool {
 
 // whyPinned is the error of a call that cannot get to any zone of its function.
 func (f *function) whyPinned(here string) string {
+	if slices.Contains(f.spec.Sites, api.UnmatchedPin) {
+		return fmt.Sprintf("function %s has a pattern of zones that does not match zone %s: its calls run only "+
+			"where they arrive, so use a gateway of a matching zone", f.spec.Name, here)
+	}
 	if a := f.account; a != nil {
 		if err := a.Limits.CheckZones(f.spec); err != nil {
 			return strings.TrimPrefix(err.Error(), api.ErrDenied.Error()+": ")
@@ -58,7 +63,7 @@ func (f *function) whyPinned(here string) string {
 // elsewhere chooses a zone for a call that no node here can run, or returns nil. If no zone has a valid grant, one
 // whose grant has only just expired will do: the call waits for the next one.
 func (pe *peers) elsewhere(now time.Time, c *call) *grantIn {
-	if c.inv.Forwarded != "" {
+	if c.inv.Forwarded != "" || c.inv.Local {
 		return nil
 	}
 	if c.mustLeave = true; c.fn.needsNoGrant() {
@@ -131,6 +136,7 @@ func (pe *peers) pinnedZones() []string {
 		add(f.zones(), f.remotes.calledAt)
 	}
 	add(sortedKeys(pe.tenantZones), time.Time{}) // a tenant without functions may call models
+	delete(called, api.UnmatchedPin)
 	zones := sortedKeys(called)
 	slices.SortStableFunc(zones, func(a, b string) int { return called[b].Compare(called[a]) })
 	return zones[:min(len(zones), api.MaxDigestZones)]

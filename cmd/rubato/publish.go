@@ -15,13 +15,17 @@ import (
 )
 
 func newVersions(g *globals) *cobra.Command {
-	return &cobra.Command{
+	byZone := false
+	cmd := &cobra.Command{
 		Use: "versions NAME", Short: "List the versions of a function", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: g.functionNames,
 		Long: `List the last ten versions of a function and all published versions, oldest first. Calls
 without a version or alias run the latest one.`,
-		Example: "  rubato versions thumb",
+		Example: "  rubato versions thumb\n  rubato versions thumb --zones",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, a []string) error {
+			if byZone {
+				return showZoneVersions(ctx, cmd, g, c, a[0])
+			}
 			known, err := versionsOf(ctx, c, a[0])
 			if err != nil {
 				return err
@@ -49,6 +53,32 @@ without a version or alias run the latest one.`,
 				})
 		}),
 	}
+	cmd.Flags().BoolVar(&byZone, "zones", false, "list the version that each zone runs")
+	return cmd
+}
+
+func showZoneVersions(ctx context.Context, cmd *cobra.Command, g *globals, c *client.Client, name string) error {
+	all, err := c.FunctionZones(ctx, name)
+	if err != nil {
+		return err
+	}
+	return show(cmd, g.output, all, "ZONE\tVERSION\tSTATE\tCALLS\tERRORS", func(row func(...any)) {
+		for i := range all.Zones {
+			z := &all.Zones[i]
+			version, state := fmt.Sprint(z.Version), "current"
+			if z.Version == 0 {
+				version = "?"
+			}
+			if z.Version != z.Wanted {
+				state = fmt.Sprint("will get version ", z.Wanted)
+			}
+			if runs := z.RunsOf(z.Version); z.Online {
+				row(z.Zone, version, state, runs.Calls, runs.Errors)
+			} else {
+				row(z.Zone, version, "offline, "+state, "-", "-")
+			}
+		}
+	})
 }
 
 func newPublish(g *globals) *cobra.Command {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -100,7 +101,7 @@ A paused schedule stays paused when it is replaced.`,
 	f.BoolVar(&s.Overlap, "overlap", false, "start a run even if the previous one has not completed")
 	f.BoolVar(&s.RepeatTicks, "repeat-ticks", false, "if the clock goes back, run ticks again instead of waiting")
 	f.StringVar(&s.Zone, "zone", "",
-		"zone whose leader fires it (default: unchanged, the function's only zone, or the gateway's)")
+		"zone that fires it, or a pattern like 'shop-*' for many (default: the function's only zone, or the gateway's)")
 	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		if name == "timezone" || name == "tz" {
 			name = "time-zone"
@@ -183,7 +184,7 @@ func showSchedules(cmd *cobra.Command, output string, v any, all ...client.Sched
 			if s.Problem != "" {
 				notes = append(notes, fmt.Sprintf("schedule %s cannot run: %s", s.Name, s.Problem))
 			}
-			for _, w := range cron.Warnings(s.Cron) {
+			for _, w := range append(cron.Warnings(s.Cron), s.Notes...) {
 				notes = append(notes, fmt.Sprintf("schedule %s: %s", s.Name, w))
 			}
 			note := fmt.Sprintf("results in zone %s are unknown: %s", s.Zone, s.StateError)
@@ -250,6 +251,14 @@ func printSchedule(w io.Writer, s *client.Schedule) error {
 		fmt.Fprintln(w, "Failed runs in the last day:", s.FailedLastDay)
 	}
 	fmt.Fprint(w, nextTicks(s))
+	if len(s.Zones) > 0 {
+		fmt.Fprintln(w)
+		return table(w, "ZONE\tSTATE", func(row func(...any)) {
+			for _, zone := range slices.Sorted(maps.Keys(s.Zones)) {
+				row(zone, oneLine(s.Zones[zone]))
+			}
+		})
+	}
 	ticks := s.Recent
 	if ticks == nil { // a gateway of 0.4.0 has only these two
 		for _, r := range []*client.ScheduleRun{s.Running, s.Last} {

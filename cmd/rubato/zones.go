@@ -23,6 +23,8 @@ func zoneState(z *coordinator.ZoneStatus) string {
 		return "drained"
 	}
 	switch {
+	case z.State == coordinator.ZoneUnlinked:
+		return z.State
 	case !z.HasDigest:
 		return coordinator.ZoneUnheard
 	case z.Stale:
@@ -41,7 +43,7 @@ func newZones(g *globals) *cobra.Command {
 				return err
 			}
 			heading := "ZONE\tTIER\tREGION\tSTATE\tEPOCH\tBUSY\tQUEUED\tDELAYED\tPOLICY\tMAY SEND TO"
-			columns := slices.DeleteFunc(linkColumns(), func(c zoneColumn) bool {
+			columns := slices.DeleteFunc(optionalColumns(), func(c zoneColumn) bool {
 				return !slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return c.cell(&z.Digest) != "" })
 			})
 			hasSites := slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return z.Digest.Site != "" })
@@ -52,8 +54,9 @@ func newZones(g *globals) *cobra.Command {
 				heading += "\tTENANTS\tRELEASE\tLAST CONTACT"
 			}
 			return show(cmd, g.output, s, heading, func(row func(...any)) {
-				for i := range s.Zones {
-					z := &s.Zones[i]
+				all := slices.Concat(s.Zones, s.Unlinked)
+				for i := range all {
+					z := &all[i]
 					cells := zoneCells(z, s.Shares)
 					for _, c := range columns {
 						cell := c.cell(&z.Digest)
@@ -72,7 +75,7 @@ func newZones(g *globals) *cobra.Command {
 	}
 }
 
-// zoneCells returns a zone's row, without the columns of linkColumns.
+// zoneCells returns a zone's row, without the columns of optionalColumns.
 func zoneCells(z *coordinator.ZoneStatus, shares []api.Share) []any {
 	d := &z.Digest
 	if !z.HasDigest { // its digest is empty and lacks the name
@@ -139,8 +142,14 @@ type zoneColumn struct {
 	cell    func(*api.Digest) string
 }
 
-func linkColumns() []zoneColumn {
+func optionalColumns() []zoneColumn {
 	return []zoneColumn{
+		{"PROBLEMS", func(d *api.Digest) string {
+			if d.Health == nil || d.Health.Problems == 0 {
+				return ""
+			}
+			return fmt.Sprint(d.Health.Problems)
+		}},
 		{"LINK kB/s", func(d *api.Digest) string {
 			if d.Link == nil {
 				return ""

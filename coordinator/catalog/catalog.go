@@ -90,6 +90,8 @@ type Catalog struct {
 	log   []entryID
 	revs  []uint64
 	stale int
+	// deployedRev is the last revision of a function or a resource.
+	deployedRev uint64
 
 	pools    []*Pool // oldest first; the last one is in use
 	requests requestLog

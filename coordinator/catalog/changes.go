@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -118,6 +119,9 @@ func (c *Catalog) set(e *Entry) {
 }
 
 func (c *Catalog) count(e *Entry, by int) {
+	if e.Kind == FunctionEntry || e.Kind == ResourceEntry {
+		c.deployedRev = max(c.deployedRev, e.Rev)
+	}
 	c.names[e.Kind] += by
 	if !e.Deleted {
 		c.live[e.Kind] += by
@@ -186,4 +190,12 @@ func (c *Catalog) Revision() uint64 {
 		return 0
 	}
 	return c.revs[len(c.revs)-1]
+}
+
+// DeployedRevision is Revision for functions and resources only. Shares and the shared model change all the time.
+func (c *Catalog) DeployedRevision() uint64 { return c.deployedRev }
+
+// FunctionRevision returns the revision of the last change of "tenant/name", or 0.
+func (c *Catalog) FunctionRevision(id string) uint64 {
+	return cmp.Or(c.get(FunctionEntry, id), &Entry{}).Rev
 }

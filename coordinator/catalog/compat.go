@@ -60,6 +60,8 @@ func versionOf(f *api.Function) int { return max(settingsVersion(f), nameVersion
 func settingsVersion(f *api.Function) int {
 	v := 1
 	switch {
+	case f.HasZonePattern():
+		v = PatternVersion
 	case f.Forks():
 		v = 5
 	case f.Package == api.PackageImage:
@@ -73,7 +75,7 @@ func settingsVersion(f *api.Function) int {
 // ResourceVersion returns the oldest version that has everything in a resource. Older schedulers must not get it: they
 // would fire a paused schedule, or call a function without the path.
 func ResourceVersion(r *api.Resource) int {
-	if s := r.Schedule; s != nil && s.RepeatTicks {
+	if s := r.Schedule; s != nil && (s.RepeatTicks || api.IsZonePattern(s.Zone)) {
 		return shopsVersion
 	}
 	if r.Kind.IsFleet() || r.Source != nil && r.Source.RetryFor != "" {

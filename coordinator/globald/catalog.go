@@ -94,6 +94,9 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if cmd.Kind != catalog.PutFunction || cmd.Function == nil {
 		return s.commit(ctx, c, cmd)
 	}
+	if err := s.checkWriter(c, cmd.Function); err != nil {
+		return catalog.Result{}, err
+	}
 	s.artifacts.Referencing.RLock()
 	defer s.artifacts.Referencing.RUnlock()
 	if err := s.checkArtifacts(ctx, cmd.Function); err != nil {
@@ -109,6 +112,19 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	cmd.EagerIfNew = !c.IsRestore() && s.getsEagerForwarding(ctx, cmd.Function)
 	cmd.KeepEarlier = !c.IsRestore() && s.keepsEarlier(ctx, cmd.Function)
 	return s.commit(ctx, c, cmd)
+}
+
+// checkWriter rejects a deployment through an older gateway if the function has a pattern of zones. That gateway knows
+// only its own zone's pin, and would give it to all zones.
+func (s *catalogService) checkWriter(control *wire.Control, f *api.Function) (err error) {
+	_ = s.self.raft.ReadStale(func(c *catalog.Catalog) { // the commit then fails, too
+		old := c.Function(f.Tenant, f.Name)
+		if old != nil && old.Current().HasZonePattern() && control.Reads < catalog.PatternVersion && !control.IsRestore() {
+			err = fmt.Errorf("%w: function %s has a pattern of zones: deploy it through an upgraded gateway",
+				api.ErrInvalid, f.Name)
+		}
+	})
+	return err
 }
 
 // keepsEarlier reports whether a deployment may displace a version, and all replicas can keep that one.
@@ -250,6 +266,7 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 			}
 		}
 	}
+	catalog.ResolvePatterns(ch.Functions, ch.Published, p.Zone, reads)
 	return ch
 }
 

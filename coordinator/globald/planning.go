@@ -26,6 +26,8 @@ type planning struct {
 	adding map[string]bool          // zones whose registration is in progress
 	acts   []coordinator.Action
 	merges uint64 // successful ones
+	// deployedRev is catalog.Catalog.DeployedRevision.
+	deployedRev uint64
 	// linksUnsent: a table failed to commit, so zones may not have pulled its links. The planner is then told that there
 	// are none, and proposes them again.
 	linksUnsent bool
@@ -103,6 +105,7 @@ func (p *planning) readCatalog() error {
 	err := p.self.raft.ReadStale(func(c *catalog.Catalog) {
 		zones, shares = c.Zones(), c.Shares()
 		p.joined = c.JoinedZones()
+		p.deployedRev = c.DeployedRevision()
 		if len(zones) > api.MaxDigestZones { // otherwise the digests list all
 			pinned = c.PinnedZones()
 		}
@@ -123,15 +126,6 @@ func (p *planning) readCatalog() error {
 	p.step(&coordinator.Event{Kind: coordinator.ZonesChanged, Zones: names, Pinned: pinned, Joined: joined})
 	p.step(&coordinator.Event{Kind: coordinator.SharesChanged, Shares: shares})
 	return nil
-}
-
-// zones returns the planner's zones with what the catalog has of them.
-func (p *planning) zones() []coordinator.ZoneStatus {
-	all := p.core.Status(time.Now())
-	for i := range all {
-		all[i].Generation = p.known[all[i].Name].Generation
-	}
-	return all
 }
 
 func (p *planning) step(ev *coordinator.Event) {

@@ -23,6 +23,8 @@ type Status struct {
 	Pool     PoolStatus               `json:"pool"`
 	Merges   uint64                   `json:"merges"`
 	Revision uint64                   `json:"revision"`
+	// Unlinked are the zones of joined sites that have never reported. Zones lacks them, so that no bill waits for them.
+	Unlinked []coordinator.ZoneStatus `json:"unlinked,omitempty"`
 	// Replicas are all coordinators, and UnixMs is the leader's clock. Only a query of the kind "replicas" gets them.
 	Replicas []Replica `json:"replicas,omitempty"`
 	UnixMs   int64     `json:"unix_ms,omitempty"`
@@ -67,6 +69,8 @@ func (d *Daemon) onStatus(m *messaging.Msg) {
 	case !ok:
 	case q.Kind == "versions", q.Kind == "history":
 		d.self.tasks.Go(func() { d.self.conn.Send(replyTo, d.catalog.versions(q)) })
+	case q.Kind == "function-zones":
+		d.self.spawn(requestTimeout, func(ctx context.Context) { d.self.conn.Send(replyTo, d.functionZones(ctx, q)) })
 	case q.Kind == "audit":
 		d.self.spawn(requestTimeout, func(ctx context.Context) { d.self.conn.Send(replyTo, d.catalog.audit.page(ctx, q)) })
 	case q.Kind == "reclaim":
@@ -86,6 +90,7 @@ func (d *Daemon) sendStatus(q *wire.Query, replyTo string) {
 			s.Zones = slices.DeleteFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return !z.Stale })
 			return
 		}
+		s.Unlinked = d.planning.unlinked()
 		s.Shares = d.self.links.addTo(c.Shares(), "")
 		s.Revision, s.Pool = c.Revision(), poolStatus(c.Pool())
 		s.SiteTenants = map[string][]string{}

@@ -98,3 +98,29 @@ groups:
         expr: max(rubato_streams_closed) > 0
         labels: {severity: critical}
         annotations: {summary: "A NATS stream rejects writes: a disk is full or has failed."}
+
+      # These need only the coordinators' metrics. Each replica exports all zones.
+      - alert: SiteOffline
+        expr: min by (zone) (rubato_fleet_silent_seconds) > 300
+        labels: {severity: warning}
+        annotations: {summary: "Zone {{ $labels.zone }} has not reported for five minutes."}
+
+      - alert: ZoneErrors
+        expr: >-
+          (max by (zone) (increase(rubato_fleet_errors_total[15m])) >= 5)
+          > 0.1 * max by (zone) (increase(rubato_fleet_calls_total[15m]))
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "Over 10 % of the calls fail in zone {{ $labels.zone }}."}
+
+      - alert: ZoneProblem
+        expr: max by (zone) (rubato_fleet_problems * rubato_fleet_up) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Zone {{ $labels.zone }} has a problem: run rubato doctor."}
+
+      - alert: ZoneBehind
+        expr: min by (zone) (rubato_fleet_behind * rubato_fleet_up) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Zone {{ $labels.zone }} is online, but lacks a deployment or another change."}

@@ -120,3 +120,53 @@ tests:
           - exp_labels: {zone: z, tenant: t, source: a, severity: critical}
             exp_annotations: {summary: The broker of source t/a in zone z may have lost messages.}
       - {eval_time: 65m, alertname: SourceLostMessages}
+
+  # Shop a is healthy. The old figures of the offline shop b raise no further alert.
+  - interval: 1m
+    input_series:
+      - {series: 'rubato_fleet_up{zone="a"}', values: "1x20"}
+      - {series: 'rubato_fleet_up{zone="b"}', values: "0x20"}
+      - {series: 'rubato_fleet_up{zone="c"}', values: "1x20"}
+      - {series: 'rubato_fleet_up{zone="d"}', values: "1x20"}
+      - {series: 'rubato_fleet_silent_seconds{zone="a"}', values: "1x20"}
+      - {series: 'rubato_fleet_silent_seconds{zone="b"}', values: "0+60x20"}
+      - {series: 'rubato_fleet_silent_seconds{zone="c"}', values: "1x20"}
+      - {series: 'rubato_fleet_silent_seconds{zone="d"}', values: "1x20"}
+      - {series: 'rubato_fleet_calls_total{zone="a"}', values: "0+100x20"}
+      - {series: 'rubato_fleet_calls_total{zone="b"}', values: "9x20"}
+      - {series: 'rubato_fleet_calls_total{zone="c"}', values: "0+2x20"}
+      - {series: 'rubato_fleet_calls_total{zone="d"}', values: "0x20"}
+      - {series: 'rubato_fleet_errors_total{zone="a"}', values: "0+1x20"}
+      - {series: 'rubato_fleet_errors_total{zone="b"}', values: "9x20"}
+      - {series: 'rubato_fleet_errors_total{zone="c"}', values: "0+1x20"}
+      - {series: 'rubato_fleet_errors_total{zone="d"}', values: "0x20"}
+      - {series: 'rubato_fleet_problems{zone="a"}', values: "0x20"}
+      - {series: 'rubato_fleet_problems{zone="b"}', values: "1x20"}
+      - {series: 'rubato_fleet_problems{zone="c"}', values: "1x20"}
+      - {series: 'rubato_fleet_problems{zone="d"}', values: "0x20"}
+      - {series: 'rubato_fleet_behind{zone="a"}', values: "0x20"}
+      - {series: 'rubato_fleet_behind{zone="b"}', values: "1x20"}
+      - {series: 'rubato_fleet_behind{zone="c"}', values: "0x20"}
+      - {series: 'rubato_fleet_behind{zone="d"}', values: "1x20"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: SiteOffline}
+      - eval_time: 20m
+        alertname: SiteOffline
+        exp_alerts:
+          - exp_labels: {zone: b, severity: warning}
+            exp_annotations: {summary: "Zone b has not reported for five minutes."}
+      - eval_time: 20m
+        alertname: ZoneErrors
+        exp_alerts:
+          - exp_labels: {zone: c, severity: warning}
+            exp_annotations: {summary: "Over 10 % of the calls fail in zone c."}
+      - eval_time: 20m
+        alertname: ZoneProblem
+        exp_alerts:
+          - exp_labels: {zone: c, severity: warning}
+            exp_annotations: {summary: "Zone c has a problem: run rubato doctor."}
+      - eval_time: 20m
+        alertname: ZoneBehind
+        exp_alerts:
+          - exp_labels: {zone: d, severity: warning}
+            exp_annotations: {summary: "Zone d is online, but lacks a deployment or another change."}

@@ -1360,6 +1360,21 @@ paths:
         '404': {$ref: '#/components/responses/NoFunction'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/functions/{name}/zones:
+    get:
+      operationId: getFunctionZones
+      tags: [Functions]
+      summary: Get the version that each zone runs
+      parameters:
+        - $ref: '#/components/parameters/Name'
+      responses:
+        '200':
+          description: The zones that the function's pins and its tenant allow.
+          content: {application/json: {schema: {$ref: '#/components/schemas/FunctionZones'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/functions/{name}/routes:
     get:
       operationId: getRoutes
@@ -3291,6 +3306,35 @@ components:
         other: {type: integer, format: int64, description: The second version.}
         other_permille: {type: integer, description: How many of 1000 calls run `other`.}
         description: {type: string}
+    FunctionZones:
+      description: Which version of a function runs where.
+      type: object
+      properties:
+        version: {type: integer, format: int64, description: The current version.}
+        revision: {type: integer, format: int64}
+        zones:
+          type: array
+          items:
+            type: object
+            properties:
+              zone: {type: string}
+              place: {type: string}
+              edge: {type: boolean}
+              online: {type: boolean}
+              wanted: {type: integer, format: int64, description: The version that the zone should have.}
+              version: {type: integer, format: int64, description: 'The one that it has, or 0 if that is unknown.'}
+              runs:
+                type: array
+                items:
+                  type: object
+                  properties:
+                    version: {type: integer, format: int64}
+                    calls: {type: integer, format: int64}
+                    errors: {type: integer, format: int64}
+                    recent: {type: integer, format: int64, description: A bit for each error in the last 32 calls.}
+                    timed: {type: integer, format: int64, description: Successful warm calls.}
+                    log_ms: {type: number, description: Mean logarithm of their run times.}
+                    log_variance: {type: number}
     ScheduleSettings:
       description: When to call which function.
       type: object
@@ -3326,6 +3370,11 @@ components:
             running: {$ref: '#/components/schemas/ScheduleRun'}
             missed: {type: integer, format: int64, description: Ticks skipped after a long outage.}
             overlapped: {type: integer, format: int64, description: Ticks skipped during the previous run.}
+            zones:
+              type: object
+              additionalProperties: {type: string}
+              description: The state in each zone of a pattern.
+            notes: {type: array, items: {type: string}, description: The zones of a pattern that are not ok.}
             failed_last_day: {type: integer, format: int64, description: Failed runs in this hour and the 24 before it.}
             recent:
               type: array

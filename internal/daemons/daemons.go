@@ -202,7 +202,7 @@ func (z *Zone) deps(ctx context.Context) (zoned.Deps, error) {
 	}
 	return zoned.Deps{
 		Bus: z.conn.messages(z.cfg.Near), Connected: z.conn.bus.Conn().IsConnected, Cuts: z.conn.bus.Cuts,
-		Results: z.conn.results, Linked: z.conn.linked(&z.cfg), LinkLoad: load,
+		Results: z.conn.results, Linked: z.conn.linked(&z.cfg), LinkLoad: load, HealthCheck: z.conn.health.Result,
 		Elector: z.elector, Candidates: z.elector.Candidates, Lease: elect.TTL, Async: queue, Log: z.log,
 		Credentials: z.cfg.Store.Credentials, Joined: z.cfg.Joined,
 	}, nil
@@ -390,7 +390,9 @@ func derivedClass(accelerator string) string {
 
 // startRuntimes sets up the runtimes of a node that runs functions, and adds them to deps.
 func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
-	p, err := process.New(cfg.process(n.log))
+	pc := cfg.process(n.log)
+	pc.Env = []string{"RUBATO_CURRENT_ZONE=" + cfg.Node.Zone, "RUBATO_CURRENT_SITE=" + cmp.Or(cfg.Site, api.HubName)}
+	p, err := process.New(pc)
 	if err != nil {
 		return err
 	}
@@ -405,6 +407,7 @@ func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 	wc := wasm.DefaultConfig()
 	wc.Dir, wc.Log = filepath.Join(cfg.Node.Dir, "wasm"), n.log
 	wc.CompileWorkers, wc.MaxKept = cfg.CompileWorkers, cmp.Or(cfg.Node.Node.Artifacts, wc.MaxKept)
+	wc.Env = pc.Env
 	w, err := wasm.New(wc)
 	if err != nil {
 		return err

@@ -54,9 +54,8 @@ func (z *Zone) collect(m metrics) {
 	m.flag("rubato_zone_leader", "1 on the scheduler that leads its zone.", leads)
 	gone, silent := z.Daemon.Replaced()
 	for reason, n := range map[string]uint64{"gone": gone, "silent": silent} { // the registry sorts them
-		with := metrics{m.out, maps.Clone(m.labels)}
-		with.labels["reason"] = reason
-		with.counter("rubato_zone_leaders_replaced_total", "Failed leaders that this standby has replaced.", n)
+		m.with("reason", reason).counter("rubato_zone_leaders_replaced_total",
+			"Failed leaders that this standby has replaced.", n)
 	}
 	m.emit(prometheus.CounterValue, "rubato_zone_loop_busy_seconds_total", "Time that the serial loop has worked.",
 		z.Daemon.LoopBusy().Seconds())
@@ -174,6 +173,7 @@ func (g *Global) collect(m metrics) {
 		revision = -1
 	}
 	m.gauge("rubato_global_revision", "Revision of the function catalog on this coordinator.", revision)
+	g.collectFleet(m)
 }
 
 func (c *connection) collect(m metrics) {

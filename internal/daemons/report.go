@@ -13,7 +13,10 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
 	"github.com/rubato-faas/rubato/internal/base/nearest"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -60,6 +63,7 @@ func (z *Zone) report(ctx context.Context) any {
 	queries.Go(func() { nodes = z.queryNodes(ctx, r, versions) })
 	queries.Go(func() { sources = z.querySources(ctx, r) })
 	queries.Go(func() { r.Capacity = z.queryCapacity(ctx) })
+	queries.Go(func() { r.OwnProblems, _ = z.Daemon.Admin.Problems(ctx, r.Zone) }) // Leader says if there is none
 	queries.Go(func() { r.Access = z.accessReport(ctx) })
 	if inspect := z.cfg.Store.Inspect; inspect != nil {
 		queries.Go(func() { r.NATSRemarks = inspect(ctx) })
@@ -128,7 +132,26 @@ func (z *Zone) queryCoordinators(ctx context.Context, r *report.Report) error {
 		}
 	}
 	r.Coordinators, r.Zones = s.Replicas, s.Zones
+	r.Unlinked = s.Unlinked
+	r.Problems = z.queryProblems(ctx, s.Zones)
 	return nil
+}
+
+// queryProblems returns report.Report.Problems.
+func (z *Zone) queryProblems(ctx context.Context, all []coordinator.ZoneStatus) map[string]zoneview.Problems {
+	var troubled fanout.Zones
+	for i := range all {
+		if h := all[i].Digest.Health; h != nil && h.Problems > 0 && !all[i].Stale && all[i].Name != z.cfg.Zone.Zone {
+			troubled.Names = append(troubled.Names, all[i].Name)
+		}
+	}
+	problems := map[string]zoneview.Problems{}
+	for _, reply := range fanout.Ask(ctx, troubled, reportTimeout, z.Daemon.Admin.Problems).Replies {
+		if reply.Err == nil {
+			problems[reply.Zone] = reply.Value
+		}
+	}
+	return problems
 }
 
 // querySources asks the leader only if the zone may have a source.

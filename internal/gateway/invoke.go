@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -170,10 +171,10 @@ func (s *Calls) describe(inv *api.Invocation, r *http.Request, v *urlRequest, bo
 }
 
 // setPayload puts a payload above api.InlineBytes into a store. The invocation then has only its key. It
-// rejects an asynchronous call while disk space is low.
+// rejects an asynchronous call while disk space is low, or if it could never run.
 func (s *Calls) setPayload(ctx context.Context, inv *api.Invocation, b []byte) error {
 	if inv.Async {
-		if err := s.objects.checkSpace(); err != nil {
+		if err := cmp.Or(s.checkPattern(inv), s.objects.checkSpace()); err != nil {
 			return err
 		}
 	}
@@ -192,6 +193,17 @@ func (s *Calls) setPayload(ctx context.Context, inv *api.Invocation, b []byte) e
 	}
 	_, err := store.Put(ctx, inv.PayRef, bytes.NewReader(b))
 	return err
+}
+
+// checkPattern rejects a call in a zone that its function's pattern does not match. It would stay queued for ever.
+func (s *Calls) checkPattern(inv *api.Invocation) error {
+	newest, _ := s.finder.Function(inv.FunctionID())
+	f := s.finder.drawn(&newest, inv.Qualifier, 0)
+	if !f.HasZonePattern() || api.ZoneAllowed(f.Sites, s.zone) {
+		return nil
+	}
+	return fmt.Errorf("%w: function %s runs only where a call arrives, and its pattern %s does not match zone %s",
+		api.ErrUnavailable, f.Name, strings.Join(f.Sites, ", "), s.zone)
 }
 
 // discard deletes a body that is no longer needed, if there is one. If that fails, the body only takes up space.

@@ -180,7 +180,7 @@ func (g *Gateway) authorizeNested(m *wire.NestedRequest, r *http.Request, via *N
 	if f, ok := g.Finder.version(caller.ID(), strconv.FormatUint(m.Version, 10)); ok {
 		caller = f
 	}
-	if len(caller.Calls) == 0 || len(caller.Sites) > 0 && !slices.Contains(caller.Sites, g.Deps.Zone) {
+	if len(caller.Calls) == 0 || !api.ZoneAllowed(caller.Sites, g.Deps.Zone) {
 		return fmt.Errorf("%w: %s may call no functions in zone %s", ErrForbidden, caller.Name, g.Deps.Zone)
 	}
 	if id, ok := strings.CutPrefix(r.URL.EscapedPath(), "/v1/invocations/"); ok {

@@ -91,7 +91,8 @@ var Versioned = []*Setting{
 	{Key: "tag", Field: "Needs.Tags", JSON: "tags", Help: `required node tag (repeatable; "": none)`},
 	{
 		Key: "only-zone", Field: "Sites", JSON: "sites", Log: 4, Label: "Runs only in",
-		Help: `zone allowed to run the function; other zones forward its calls (repeatable; "": all zones)`,
+		Help: `zone allowed to run the function, to which others forward its calls; with a pattern like 'shop-*', ` +
+			`calls run only where they arrive (repeatable; "": all zones)`,
 	},
 	{
 		Key: "single-server", Field: "SingleServer", Log: 4, Fits: webServers, Label: "Servers", On: "one for all calls",

@@ -55,6 +55,9 @@ func parseReport(now time.Time, subject string, data []byte) *report {
 		d.Repeated = true
 		r.key = d.Zone
 		r.gist = fmt.Sprint(d.Epoch, d.Slots, d.Drained, len(d.Pins), len(d.Regions), d.Copying)
+		if h := d.Health; h != nil {
+			r.gist += fmt.Sprint(" ", h.Problems, h.Revision)
+		}
 		r.repeated = &d
 		r.interval = repeatDigest
 	case subject == wire.SubjectGrants(receiverOf(subject)) && wire.Decode(data, &g) == nil:

@@ -54,6 +54,7 @@ var prepare = []step{
 	{acts, "GET /v1/functions/steady/logs", ""},
 	{acts, "GET /v1/functions/steady/sandboxes", "shop"},
 	{acts, "GET /v1/functions/steady/hour", ""},
+	{acts, "versions steady --zones", "shop"},
 	{acts, "GET /v1/platforms", "shop"},
 	{acts, "GET /v1/activity", "shop"},
 	{acts, "GET /v1/activity/calls", "shop"},

@@ -30,11 +30,10 @@ func (c *Client) Coordinators(ctx context.Context) (json.RawMessage, error) {
 // status is the part of a globald.Status that schedulers use.
 type status struct {
 	Zones []struct {
-		Name        string
-		NeverLinked bool
-		Generation  uint64
-		Stale       bool
-		Digest      api.Digest
+		Name       string
+		Generation uint64
+		Stale      bool
+		Digest     api.Digest
 	}
 	Replicas []struct {
 		Name        string
@@ -54,6 +53,23 @@ func (c *Client) OtherZones(ctx context.Context) (names []string, err error) {
 		}
 	}
 	return names, err
+}
+
+// OtherWorkingZones is OtherZones without those of a hub that has no nodes.
+func (c *Client) OtherWorkingZones(ctx context.Context) (names []string, err error) {
+	s, err := queryCoordinator[status](ctx, c, "status", "")
+	for i := range s.Zones {
+		if z := &s.Zones[i]; z.Name != c.zone && places.Of(&z.Digest).RunsFunctions() {
+			names = append(names, z.Name)
+		}
+	}
+	return names, err
+}
+
+// IsJoined reports whether the catalog has a joined site with this zone, even if that has never linked.
+func (c *Client) IsJoined(zone string) bool {
+	hasZone := func(r api.Resource) bool { return r.Site.HasZone(zone) }
+	return c.deps.Resources != nil && slices.ContainsFunc(c.deps.Resources(api.KindSite, ""), hasZone)
 }
 
 // EdgeSitesRun reports whether the coordinator knows a zone at an edge site that may run functions of a tenant.

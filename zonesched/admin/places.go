@@ -64,9 +64,7 @@ func (c *Client) NextGeneration(ctx context.Context) (uint64, error) {
 	var last uint64
 	for i := range s.Zones {
 		z := &s.Zones[i]
-		if !z.NeverLinked {
-			last = max(last, 1, z.Generation, z.Digest.Epoch.Generation)
-		}
+		last = max(last, 1, z.Generation, z.Digest.Epoch.Generation)
 	}
 	return last + 1, err
 }

@@ -128,5 +128,7 @@ func sendAllQueries(ctx context.Context, t *testing.T, c *Client) {
 	ok(letters.Payload(ctx, one))
 	ok(letters.Resend(ctx, one))
 	ok(nil, letters.Delete(ctx, one))
+	ok(c.Problems(ctx, "z"))
+	ok(ask(ctx, c, "z", QueryRuns, "t/f"))
 	ok(c.Certificates(ctx, "z", Renewal{Machine: "m", Certificates: api.Certificates{"cert.pem": "x"}}))
 }

@@ -28,9 +28,13 @@ func CallID(tenant, name string, tickMs int64) string {
 	return strings.ToLower(id.String())
 }
 
-// callID gives a repeated tick another ID, since the queue would take it for a retry.
+// callID gives a repeated tick another ID, since the queue would take it for a retry. Each zone of a pattern has its
+// own IDs, too.
 func (d *Definition) callID(tickMs int64) string {
 	name := d.Name
+	if api.IsZonePattern(d.Zone) {
+		name += "@" + d.Here
+	}
 	if d.rewinds > 0 {
 		name += fmt.Sprint("#", d.rewinds)
 	}
@@ -47,7 +51,7 @@ func IsCall(inv *api.Invocation) bool {
 
 // call returns the call of a tick.
 func (d *Definition) call(tick time.Time) *api.Invocation {
-	inv := &api.Invocation{ID: d.callID(tick.UnixMilli()), Tenant: d.Tenant, Async: true}
+	inv := &api.Invocation{ID: d.callID(tick.UnixMilli()), Tenant: d.Tenant, Async: true, Local: api.IsZonePattern(d.Zone)}
 	inv.Function, inv.Qualifier, _ = strings.Cut(d.Function, ":")
 	at := tick.UTC().Format(time.RFC3339)
 	inv.Payload = []byte(d.payload(tick))

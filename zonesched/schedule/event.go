@@ -15,6 +15,8 @@ type Definition struct {
 	// Expr is nil if this release cannot parse the expression. Invalid then says why.
 	Expr    *cron.Expr
 	Invalid error
+	// Here is the zone of this leader, since Zone may be a pattern.
+	Here string
 
 	rewinds int // that of its State
 }

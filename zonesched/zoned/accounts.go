@@ -1,6 +1,9 @@
 package zoned
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
@@ -19,10 +22,10 @@ func (s *scheduler) accountsChanged(changed []api.Resource) {
 	}
 }
 
-// activeSchedules returns all schedules, those of blocked tenants as paused. They keep their position, so the time
-// until the tenant is resumed counts like an outage.
-func activeSchedules(x *catalogcache.Index) []api.Resource {
-	all := x.Resources(api.KindSchedule, "")
+// activeSchedules returns the zone's schedules, those of blocked tenants as paused. They keep their position, so the
+// time until the tenant is resumed counts like an outage.
+func (e *env) activeSchedules(x *catalogcache.Index) []api.Resource {
+	all := slices.DeleteFunc(x.Resources(api.KindSchedule, ""), func(r api.Resource) bool { return !e.ticksHere(x, &r) })
 	for i := range all {
 		if r := &all[i]; x.Account(r.Tenant).Blocked() {
 			r.Schedule = new(*r.Schedule)
@@ -30,4 +33,19 @@ func activeSchedules(x *catalogcache.Index) []api.Resource {
 		}
 	}
 	return all
+}
+
+// ticksHere reports whether a schedule belongs to this zone. With a pattern, its function must be able to run here.
+func (e *env) ticksHere(x *catalogcache.Index, r *api.Resource) bool {
+	zone, s := e.cfg.Zone, r.Schedule
+	if !api.IsZonePattern(s.Zone) {
+		return s.Zone == zone
+	}
+	if a := x.Account(r.Tenant); a != nil && !a.Limits.AllowsZone(zone) {
+		return false
+	}
+	name, qualifier, _ := strings.Cut(s.Function, ":")
+	f, found := x.Target(&api.Invocation{Tenant: r.Tenant, Function: name, Qualifier: qualifier})
+	mayRun := found && api.ZoneAllowed(f.Sites, zone) && e.place().RunsFunctions()
+	return mayRun && api.MatchZone(s.Zone, zone)
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/broker"
 	"github.com/rubato-faas/rubato/internal/membership"
 	"github.com/rubato-faas/rubato/internal/objectstore"
@@ -126,6 +127,8 @@ type Deps struct {
 	Joined bool
 	// Credentials returns those of the machine. It may be nil.
 	Credentials func() *api.Credentials
+	// HealthCheck returns the scheduler's last one. It must be fast, and may be nil.
+	HealthCheck func() *wire.HealthCheck
 	// Async keeps asynchronous calls. If it is nil, they are rejected.
 	Async *asyncq.Queue
 	// Brokers are those that sources can consume. Nil means none.

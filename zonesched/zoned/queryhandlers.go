@@ -52,6 +52,7 @@ func (q *queries) registerZone(m *query.Mux) {
 	})
 	admin.QueryAllNodes.Handle(m, withoutArg(q.allNodes)) // after those with a prefix
 	admin.QueryCertificates.Handle(m, q.admin.PassRenewal)
+	admin.QueryProblems.Handle(m, onLoop(q, func(query.None) zoneview.Problems { return q.sched.problems() }))
 	admin.QueryNode.Handle(m, q.node)
 	admin.QueryDrain.Handle(m, func(ctx context.Context, name string) (zoneview.Node, error) {
 		return q.drain(ctx, name, false)
@@ -75,6 +76,7 @@ func (q *queries) registerFunctions(m *query.Mux) {
 	admin.QueryUse.Handle(m, onLoop(q, func(id string) api.FunctionUse {
 		return q.sched.view.FunctionUse(time.Now(), id)
 	}))
+	admin.QueryRuns.Handle(m, onLoop(q, q.sched.view.Runs))
 	admin.QueryRoutes.Handle(m, onLoop(q, q.sched.view.Routes))
 	admin.QuerySandboxes.Handle(m, q.sandboxes)
 	admin.QueryLimits.Handle(m, onLoop(q, q.limits))

@@ -25,13 +25,14 @@ func (s *scheduler) notifyReaders(r *api.Resource) {
 		tasks.Notify(s.sourcesChanged)
 	case api.KindAccount:
 		tasks.Notify(s.sourcesChanged)
-		if r.Account.Blocked() != s.blocked[r.Tenant] { // see activeSchedules
+		restricted := r.Account.Blocked() || r.Account != nil && len(r.Account.Limits.Zones) > 0
+		if restricted || s.restricted[r.Tenant] { // see activeSchedules
 			tasks.Notify(s.schedulesChanged)
 		}
-		if r.Account.Blocked() {
-			s.blocked[r.Tenant] = true
+		if restricted {
+			s.restricted[r.Tenant] = true
 		} else {
-			delete(s.blocked, r.Tenant)
+			delete(s.restricted, r.Tenant)
 		}
 	}
 }

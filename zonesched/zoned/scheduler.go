@@ -48,14 +48,15 @@ type scheduler struct {
 	purger   *purger
 	batches  BatchHandler
 	controls func(function string) api.Controls
-	copying  func() int // see api.Digest
+	copying  func() int    // see api.Digest
+	revision func() uint64 // see api.ZoneHealth
 	mailbox  *tasks.Mailbox[message]
 	stats    atomic.Pointer[Stats]
 	drained  atomic.Bool // see api.Digest
 	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
 	schedulesChanged chan struct{}
 	sourcesChanged   chan struct{}
-	blocked          map[string]bool // tenants; owned by ResourcesChanged
+	restricted       map[string]bool // tenants; owned by ResourcesChanged
 	rejections       rate.Sometimes  // limits the log messages about old nodes
 	isolation        isolation
 	trial            trialStore
@@ -87,7 +88,7 @@ func newScheduler(e *env, handle func(*message)) (*scheduler, error) {
 	s.secrets.byID = map[string]api.Resource{}
 	s.deny.sentAt, s.rejections.Interval = time.Now(), time.Minute
 	s.schedulesChanged, s.sourcesChanged = make(chan struct{}, 1), make(chan struct{}, 1)
-	s.blocked = map[string]bool{}
+	s.restricted = map[string]bool{}
 	s.trial.changed = make(chan struct{}, 1)
 	s.historyFlushes = make(chan chan<- error)
 	s.stats.Store(&Stats{})
@@ -143,7 +144,7 @@ func (s *scheduler) KnowsRunning(now time.Time) bool { return s.view.KnowsRunnin
 
 func (s *scheduler) FunctionsChanged(functions, published []api.Function, deleted []string) {
 	ev := zonesched.Event{
-		Kind: zonesched.EvFunctions, Functions: functions, Published: published, Deleted: deleted,
+		Kind: zonesched.EvFunctions, Functions: s.inZone(functions), Published: s.inZone(published), Deleted: deleted,
 		MaxRunning: map[string]int{}, Restarts: map[string]uint64{}, Eager: map[string]bool{},
 	}
 	for i := range functions {
@@ -157,6 +158,15 @@ func (s *scheduler) FunctionsChanged(functions, published []api.Function, delete
 	}
 	s.post(ev)
 	tasks.Notify(s.sourcesChanged)
+	tasks.Notify(s.schedulesChanged)
+}
+
+// inZone resolves the patterns of zones.
+func (s *scheduler) inZone(functions []api.Function) (local []api.Function) {
+	for i := range functions {
+		local = append(local, functions[i].InZone(s.cfg.Zone))
+	}
+	return local
 }
 
 func (s *scheduler) leads() bool { return !s.core.Epoch().IsZero() }
@@ -216,6 +226,7 @@ func (s *scheduler) sendDigest() {
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
 		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
 		Trial: c.TrialRuns(), Regions: s.regions.byDistance(), Drained: s.drained.Load(), Release: release(),
+		Health: s.zoneHealth(),
 	}
 	for _, f := range c.FunctionLoads(time.Now(), api.MaxDigestClasses) {
 		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})

@@ -33,6 +33,7 @@ func (e *env) followHubClock() func(time.Time) {
 	}
 	clock := hubclock.Open(filepath.Join(e.cfg.Dir, "hub-time"), time.Now)
 	e.metering.clock = clock.Now
+	e.health.skew = clock.Skew
 	return func(hub time.Time) {
 		if err := clock.Observe(hub); err != nil {
 			e.deps.Log.Warn("cannot store the hub's time", "err", err)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // Concurrency limits the queries that one request has in flight. Further ones wait. The largest cluster needs
@@ -39,9 +41,7 @@ func All(ctx context.Context, own string, timeout time.Duration, others func(con
 
 // Among keeps the zones that a list allows. An empty list allows all.
 func (z Zones) Among(allowed []string) Zones {
-	z.Names = slices.DeleteFunc(slices.Clone(z.Names), func(name string) bool {
-		return len(allowed) > 0 && !slices.Contains(allowed, name)
-	})
+	z.Names = slices.DeleteFunc(slices.Clone(z.Names), func(name string) bool { return !api.ZoneAllowed(allowed, name) })
 	return z
 }
 

@@ -75,3 +75,13 @@ func (c *Clock) Now() (now time.Time, confirmed bool) {
 	}
 	return estimate, c.confirmed
 }
+
+// Skew returns how far the machine's clock is ahead of the hub's. It is 0 until the hub has replied.
+func (c *Clock) Skew() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.confirmed {
+		return 0
+	}
+	return c.wall().Sub(c.estimateLocked())
+}

@@ -162,7 +162,20 @@ func (d *Deployer) deployChecked(
 		fmt.Fprintf(d.Stderr, "output of the new version:\n%s\n\n", output)
 		message = logExcerpt.ReplaceAllString(message, "")
 	}
-	return 0, nil, NotStartedError(message)
+	return 0, nil, NotStartedError(message + startAdvice(e.Message+client.StartOutput(err)))
+}
+
+// startAdvice explains the failures of programs that were written to run as a service on one machine.
+func startAdvice(failure string) string {
+	switch failure = strings.ToLower(failure); {
+	case strings.Contains(failure, "read-only file system"), strings.Contains(failure, "readonly database"),
+		strings.Contains(failure, "unable to open database file"):
+		return "\nRubato has no lasting disk: the code is read-only, and /tmp is lost with its sandbox. Keep data in a " +
+			"database or an object store"
+	case strings.Contains(failure, "does not listen on port"):
+		return "\nif the program subscribes to a broker instead, deploy a handler for its messages: see rubato source add"
+	}
+	return ""
 }
 
 // logExcerpt is the part of a node's message that repeats the end of the output.

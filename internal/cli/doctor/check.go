@@ -92,7 +92,7 @@ func (c *checker) gateway(g *gatewayResponse, now time.Time) {
 			return strings.Contains(m.Problem, g.CertExpiry.UTC().Format(time.DateOnly))
 		})
 		if !g.CertExpiry.IsZero() && !known {
-			c.remarks(where, health.CertificateRemarks("of "+g.URL, g.CertExpiry, now))
+			c.remarks(where, health.CertificateRemarks("of "+g.URL, g.CertExpiry, now)...)
 		}
 		return
 	}
@@ -131,12 +131,12 @@ func (c *checker) daemon(where string, result *wire.HealthCheck, ahead time.Dura
 		c.tooOld(where)
 		return
 	}
-	c.remarks(where, result.Remarks)
+	c.remarks(where, result.Remarks...)
 	ahead += time.Duration(result.AheadMs) * time.Millisecond
 	c.daemons = append(c.daemons, daemonInfo{where, result.Version, ahead})
 }
 
-func (c *checker) remarks(where string, list []wire.Remark) {
+func (c *checker) remarks(where string, list ...wire.Remark) {
 	for _, r := range list {
 		severity := severityWarning
 		if r.Urgent {

@@ -8,4 +8,4 @@ const UnisolatedFix = "Redeploy the function, with --isolation process if it nee
 	"\"rubato publish NAME VERSION --undo\"."
 
 // tooOld notes a daemon of an unsupported release. Newer daemons report those that they reject themselves.
-func (c *checker) tooOld(where string) { c.remarks(where, []wire.Remark{wire.TooOldRemark("")}) }
+func (c *checker) tooOld(where string) { c.remarks(where, wire.TooOldRemark("")) }

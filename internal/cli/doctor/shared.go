@@ -6,8 +6,6 @@ import (
 	"slices"
 
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/coordinator"
-	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
@@ -33,7 +31,7 @@ func (c *checker) shared(zones map[string]*gatewayResponse) {
 		}
 		c.servers(g.Report.Streams)
 		for _, machine := range slices.Sorted(maps.Keys(g.Report.NATSRemarks)) {
-			c.remarks(c.part("NATS server", machine), g.Report.NATSRemarks[machine])
+			c.remarks(c.part("NATS server", machine), g.Report.NATSRemarks[machine]...)
 		}
 		for i := range g.Report.Streams {
 			if s := &g.Report.Streams[i]; !seen[s.Name] {
@@ -53,32 +51,7 @@ func (c *checker) shared(zones map[string]*gatewayResponse) {
 			seen["siblings"] = true
 			c.siblings(g.Report.Zones)
 		}
-		for i := range g.Report.Zones {
-			z := &g.Report.Zones[i]
-			if d := &z.Digest; places.Of(d).Kind() == places.UnconfinedSite && !seen["site "+d.Site] {
-				seen["site "+d.Site] = true
-				c.add(severityNote, "site "+d.Site, "is unconfined: its machines can read and change all tenants",
-					`If they can be stolen, replace it by a joined site: see docs/guides/edge.md.`)
-			}
-			if zones[z.Name] != nil {
-				continue
-			}
-			switch at := z.Digest.Site; {
-			case z.State == coordinator.ZoneLive:
-				c.skipped("zone %s. Add one of its gateways to --server.", z.Name)
-				c.pendingElsewhere(z)
-			case at != "" && at != g.Report.Site:
-				c.add(severityProblem, c.part("zone", z.Name),
-					"is silent: the coordinators receive no reports from its site, "+at,
-					"Check the link to the site. If only the link is down, calls still run there. To check the site, "+
-						"run \"rubato doctor\" there, with its gateways in --server.")
-			default:
-				c.add(severityProblem, c.part("zone", z.Name),
-					"is silent: the coordinators receive no reports from its leader",
-					"Start its schedulers; if it is at an edge site, check the link first. A removed zone disappears "+
-						"from the list after a day.")
-			}
-		}
+		c.fleet(g.Report, zones)
 	}
 	hub := slices.DeleteFunc(slices.Collect(maps.Values(zones)), func(g *gatewayResponse) bool {
 		return g.Report.Site != "" // a small site has a single machine, and others go on without it

@@ -12,9 +12,6 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
-// removedAfter is the time after which a lost node was probably removed. The list of nodes still has it.
-const removedAfter = 24 * time.Hour
-
 // zone checks a zone's nodes and schedulers.
 func (c *checker) zone(g *gatewayResponse) {
 	r := g.Report
@@ -40,7 +37,7 @@ func (c *checker) zone(g *gatewayResponse) {
 			if n.HealthCheck != nil && n.HealthCheck.Ephemeral {
 				c.add(severityNote, "node "+r.Zone+"/"+n.Name, "has left its pool without draining",
 					"If the pool has replaced it, no action is needed.")
-			} else if n.SeenMs > float64(removedAfter/time.Millisecond) {
+			} else if n.SeenMs > float64(zoneview.RemovedAfter/time.Millisecond) {
 				c.add(severityNote, "node "+r.Zone+"/"+n.Name, "was lost more than a day ago",
 					"If it was removed, no action is needed.")
 			} else if where := c.part("node", r.Zone+"/"+n.Name); c.onlyDisconnected(n.Name) {
@@ -61,7 +58,12 @@ func (c *checker) zone(g *gatewayResponse) {
 		c.daemon(where, n.HealthCheck, g.Ahead)
 	}
 	if live == 0 && r.Errors["nodes"] == "" && r.Place().RunsFunctions() {
-		c.add(severityProblem, zone, "has no nodes in service, so it runs no calls", "Start a node in this zone.")
+		c.remarks(zone, zoneview.NoNodes)
+	}
+	for _, p := range r.OwnProblems {
+		if p.Machine == "" && p.Remark != zoneview.NoNodes { // the report has more exact facts about machines
+			c.remarks(zone, p.Remark)
+		}
 	}
 	if r.Capacity != nil {
 		c.capacity(zone, r.Capacity)

@@ -158,7 +158,9 @@ func (f *File) zonesOf(target string, s *State) []string {
 	return s.Functions[target].Sites
 }
 
-func allows(zones []string, zone string) bool { return len(zones) == 0 || slices.Contains(zones, zone) }
+func allows(zones []string, zone string) bool {
+	return api.IsZonePattern(zone) || api.ZoneAllowed(zones, zone)
+}
 
 func (f *File) checkOwner(e *Entry, owner, deleteCommand string) {
 	if owner != "" && f.App != "" && owner != f.App {

@@ -44,6 +44,11 @@ type Report struct {
 	// Coordinators is empty if they have no leader. Zones are the coordinators' zones.
 	Coordinators []globald.Replica        `json:"coordinators"`
 	Zones        []coordinator.ZoneStatus `json:"zones"`
+	// Unlinked is as in globald.Status.
+	Unlinked []coordinator.ZoneStatus `json:"unlinked,omitempty"`
+	// Problems has the replies of the other zones whose digests have problems, and OwnProblems that of this zone.
+	Problems    map[string]zoneview.Problems `json:"problems,omitempty"`
+	OwnProblems zoneview.Problems            `json:"own_problems,omitempty"`
 	// Unisolated are the newest and the published versions that run without isolation although their owners did not ask
 	// for that. UnisolatedOnRequest are those with the isolation "process".
 	Unisolated          VersionList `json:"unisolated,omitzero"`
@@ -96,7 +101,7 @@ type S3 struct {
 func (r *Report) AddS3(versions []api.Function, nodes []zoneview.Node) {
 	for i := range versions {
 		f := &versions[i]
-		if f.S3 == "" || len(f.Sites) > 0 && !slices.Contains(f.Sites, r.Zone) || len(r.S3) == MaxListed {
+		if f.S3 == "" || !api.ZoneAllowed(f.Sites, r.Zone) || len(r.S3) == MaxListed {
 			continue
 		}
 		s, required := S3{Version: fmt.Sprintf("%s:%d", f.ID(), f.Version), Store: f.S3}, f.Requires()

@@ -42,7 +42,7 @@ func (r *Report) AddRestrictions(versions []api.Function, nodes []zoneview.Node)
 	for i := 0; i < len(versions) && len(out.Forbidden) < MaxListed; i++ {
 		f := &versions[i]
 		allows := func(n *api.Restrictions) bool { return n.Forbids(f) == "" }
-		if f.IsModel() || len(f.Sites) > 0 && !slices.Contains(f.Sites, r.Zone) || slices.ContainsFunc(distinct, allows) {
+		if f.IsModel() || !api.ZoneAllowed(f.Sites, r.Zone) || slices.ContainsFunc(distinct, allows) {
 			continue
 		}
 		out.Forbidden = append(out.Forbidden, Forbidden{

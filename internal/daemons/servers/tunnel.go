@@ -27,8 +27,8 @@ import (
 //  2. It passes that message on, accepts the TLS handshake that it demands, and then copies bytes in both directions.
 //     The NATS server authenticates with its credentials as usual, so the tunnel gives other local programs nothing.
 //  3. On a slow link of a joined site, the first INFO also gets the permissions that a second one would bring. It loses
-//     the promise of that one, and the offer of compression, which would repeat the promise. The NATS server then counts
-//     the link as established without waiting.
+//     the promise of that one, and the offer of compression, which would repeat the promise. The NATS server then
+//     counts the link as established without waiting.
 //  4. During a backoff, the tunnel closes each connection at once, which costs no traffic.
 
 const (

@@ -4,7 +4,7 @@ import {readActivity} from "./activity.js";
 import {bars, phases, s3Summary, sentence} from "./call-data.js";
 import {fromLetter, reason, resendButton, statusBadges, tenantHeader} from "./call-list.js";
 import {card, facts} from "./panel.js";
-import {allZones, functionLink} from "./parts.js";
+import {allZones, functionLink, mostZones} from "./parts.js";
 
 export const title = "Call";
 
@@ -22,7 +22,7 @@ export function open(root, {id = "", zone, tenant}) {
   let shown = "", loads = 0;
   const load = async () => {
     const listed = readActivity("/calls", {id, attempts: true}).then(list => list.calls, () => []);
-    const [decision, summary] = await Promise.allSettled([find(id, zone),
+    const [decision, summary] = await Promise.allSettled([find(id, zone, listed),
       listed.then(calls => summaryOf(id, tenant, calls))]);
     const d = decision.value, call = summary.value ?? (d && fromDecision(d));
     const attempts = (await listed).filter(each => each.attempt).sort((a, b) => a.attempt - b.attempt);
@@ -55,9 +55,10 @@ function unlisted(id, stored) {
   return [el("h1", {}, "Call ", id), el("p", {class: "notice"}, why)];
 }
 
-/** Asks the zone that decided about a call. If it is not known, as for output of calls, it asks all. */
-async function find(id, zone) {
-  const zones = zone ? [{name: zone}] : (await allZones()).zones;
+/** Asks the zone that decided about a call. If that is not known, it asks those that may have. */
+async function find(id, zone, listed) {
+  let zones = zone ? [{name: zone}] : (await allZones()).zones;
+  if (zones.length > mostZones) zones = (await listed).slice(0, mostZones).map(call => ({name: call.zone}));
   const answers = await Promise.allSettled(zones.map(({name}) =>
     api(`/invocations/${encodeURIComponent(id)}/explain${query({zone: name})}`)));
   const all = answers.map(answer => answer.value).filter(Boolean);

@@ -8,6 +8,7 @@ import {callList, tenantHeader} from "./call-list.js";
 import {deploymentLog} from "./deployments.js";
 import {schedules, settings, starts} from "./function-facts.js";
 import {allFunctions, functionList, kind} from "./function-list.js";
+import {functionZones} from "./function-zones.js";
 import {hours} from "./hour.js";
 import {card, closer, live, titleBar} from "./panel.js";
 import {patch} from "./patch.js";
@@ -90,6 +91,7 @@ function one(root, id, minutes, stops) {
     }
     return [...common, el("div", {class: "cards halves"},
       requestForm(f, headers, close.signal),
+      part("Zones", later, () => functionZones(path, headers)),
       part("Routes", later, () => routes(path, headers)),
       part("Schedules", later, () => schedules(name, headers)),
       part("Sources", later, () => sourcesOf(name, headers)),

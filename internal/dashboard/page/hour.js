@@ -1,7 +1,7 @@
 // A function's measured and predicted execution time in the last hour, in one zone.
 import {api, el, every, ms} from "./lib.js";
 import {chart} from "./chart.js";
-import {allZones, count} from "./parts.js";
+import {allZones, count, mostZones} from "./parts.js";
 import {patch} from "./patch.js";
 
 const pause = 10_000, minute = 60_000, minutes = 60;
@@ -33,11 +33,17 @@ export function hours(name, headers, stops, deployments) {
       shown && charts(shown, deployments));
   };
   stops.push(every(pause, async () => {
-    zones = await Promise.all((await allZones()).zones.map(zone => read(name, zone.name, headers)));
+    const busiest = (await allZones()).zones.toSorted((a, b) => rate(b, name) - rate(a, name)).slice(0, mostZones);
+    busiest.sort((a, b) => a.name.localeCompare(b.name));
+    zones = await Promise.all(busiest.map(zone => read(name, zone.name, headers)));
     draw();
   }));
   return {element: el("section", {class: "card"}, el("h2", {}, "Prediction in the last hour"), body), draw};
 }
+
+/** The calls per second in a zone's last report. @param {import("./parts.js").Zone} zone @param {string} name */
+const rate = (zone, name) =>
+  zone.status?.Digest?.classes?.find(c => c.class.endsWith("/" + name.split(".")[0]))?.rate_per_s ?? 0;
 
 async function read(name, zone, headers) {
   const query = zone ? "?zone=" + encodeURIComponent(zone) : "";

@@ -2,9 +2,10 @@
 import {api, bytes, el, every, link, ms, remember, time} from "./lib.js";
 import {leaders} from "./leaders.js";
 import {modes} from "./modes.js";
-import {allZones, badge, change, confirmed, count, denied, few, memory, meter, partOfSlot, percent} from "./parts.js";
+import {allZones, badge, change, confirmed, count, denied, few, memory, meter, mostZones, partOfSlot, percent} from "./parts.js";
 import {patch} from "./patch.js";
 import {table} from "./table.js";
+import {zoneTable} from "./zone-table.js";
 
 export const title = "Nodes";
 
@@ -20,11 +21,12 @@ const many = 50;
  */
 export function open(root, {zone: only, all}) {
   const about = el("div", {}, el("p", {class: "quiet"}, "Loading …"));
-  const cards = el("div", {class: "cards"}), rest = el("div");
+  const cards = el("div", {class: "cards"}), rest = el("div"), fleet = zoneTable();
   const list = table("Nodes", columns, node => `${node.zone}/${node.name}`, {href: nodeLink});
   list.element.hidden = true;
-  root.append(only ? el("p", {}, el("a", {href: link("nodes")}, "All nodes")) : "",
-    el("h1", {}, only ? `Nodes in ${only}` : title), about, list.element, rest, cards);
+  root.append(only ? el("p", {}, el("a", {href: link("nodes")}, "All nodes"), " · ",
+    el("a", {href: link("timeline", {zone: only})}, "Timeline")) : "",
+    el("h1", {}, only ? `Nodes in ${only}` : title), about, list.element, rest, cards, fleet.element);
   let closed = false, nodes = [], missing = [], note = "";
 
   const stop = every(pause, async () => {
@@ -33,6 +35,13 @@ export function open(root, {zone: only, all}) {
       throw error;
     });
     const zones = found.zones.filter(zone => !only || zone.name === only);
+    fleet.update(zones.length > mostZones ? zones : []);
+    if (zones.length > mostZones) {
+      list.element.hidden = true;
+      patch(cards);
+      patch(about, el("p", {}, "Choose a zone to see its nodes."));
+      return;
+    }
     if (only && !zones.length) zones.push({name: only, state: ""});
     const looks = await Promise.all(zones.map(look));
     for (const {name, view} of looks) if (view) led.set(name, view.leader);

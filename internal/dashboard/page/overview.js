@@ -10,6 +10,7 @@ import {allZones, badge, count, functionLink, percent} from "./parts.js";
 import {patch} from "./patch.js";
 import {allSources, problems} from "./sources.js";
 import {zoneCards} from "./zone-card.js";
+import {zoneTable} from "./zone-table.js";
 
 export const title = "Overview";
 
@@ -51,12 +52,14 @@ export function open(root, parameters) {
     return [totalsAndCharts(a, {minutes}, deployments), a.total.calls ? failing(a, minutes) : await firstSteps()];
   });
   stops.push(every(30_000, () => allFunctions().then(deployments.add, () => {}))); // charts are useful without marks
+  const zones = zoneTable();
   root.append(
     titleBar(title, rangePicker("overview", minutes)),
     el("section", {class: "card"}, totals.element),
     el("section", {class: "card"}, live(stops, 30_000, backgroundFailures).element),
     health,
-    live(stops, 3000, zoneCards).element);
+    live(stops, 3000, () => zoneCards(zones.update)).element,
+    zones.element);
   return closer(stops);
 }
 

@@ -52,18 +52,23 @@ export const functionLink = (id, model) =>
 /** Leaves out the tenant that everybody is without tokens. @param {string} id "tenant/name" @returns {string} */
 export const short = id => id.replace(/^default\//, "");
 
+/** @typedef {{name: string, state: string, status?: any}} Zone status is as in /v1/zones */
+
+/** A view asks at most so many zones one by one. */
+export const mostZones = 8;
+
 /** The zones as they were last told. */
 let last = null;
 
 /**
  * Returns the zones that the page can ask, or only the gateway's own for those who may not see all.
- * @returns {Promise<{zones: {name: string, state: string}[], note?: string, denied?: boolean}>} note says what is
+ * @returns {Promise<{zones: Zone[], note?: string, denied?: boolean}>} note says what is
  *   missing, and denied that the token is not an operator's
  */
 export async function allZones() {
   try {
     const got = await api("/zones");
-    last = got.zones.map(zone => ({name: zone.Name, state: zone.State}));
+    last = [...got.zones, ...got.unlinked ?? []].map(status => ({name: status.Name, state: status.State, status}));
     return {zones: last};
   } catch (error) {
     const zones = [{name: "", state: ""}];

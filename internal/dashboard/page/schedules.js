@@ -12,6 +12,7 @@ export const title = "Schedules";
  * @typedef {{name: string, cron: string, time_zone?: string, function: string, zone: string, path?: string,
  *   method?: string, payload?: string, app?: string, overlap?: boolean, paused?: boolean, next: string[], last?: Run,
  *   running?: Run, recent?: Run[], missed: number, overlapped: number, failed_last_day?: number, problem?: string,
+ *   notes?: string[],
  *   state_error?: string}} Schedule
  */
 
@@ -44,6 +45,7 @@ function all(stops) {
 /** @param {Schedule} s @returns {string[]} */
 const warnings = s => [
   ...s.problem ? [`Schedule ${s.name} cannot run: ${s.problem}`] : [],
+  ...(s.notes ?? []).map(note => `Schedule ${s.name}: ${note}.`),
   ...s.state_error ? [`Results in zone ${s.zone} are unknown: ${s.state_error}`] : [],
 ];
 

@@ -2,7 +2,7 @@
 import {api, el, every, go, link, ms, notice, remember} from "./lib.js";
 import {sentence} from "./call-data.js";
 import {ask} from "./feed.js";
-import {short, swatch} from "./parts.js";
+import {mostZones, short, swatch} from "./parts.js";
 import {busiest, end, keepMs, newZone, takeNodes, tell} from "./timeline-data.js";
 import {legend} from "./timeline-legend.js";
 import {manyNodes, rowsOf} from "./timeline-rows.js";
@@ -20,7 +20,8 @@ let zones = new Map(), left = 0;
 
 /**
  * @param {HTMLElement} root
- * @param {{span?: string, at?: string, call?: string, function?: string, search?: string, open?: string}} parameters
+ * @param {{span?: string, at?: string, call?: string, function?: string, search?: string, open?: string,
+ *   zone?: string}} parameters
  *   at: the right edge in Unix ms, if it is paused; open: the expanded zones
  * @returns {() => void}
  */
@@ -58,7 +59,9 @@ export function open(root, parameters) {
     const to = server === usual ? "" : ` --server ${server}`;
     commands.textContent = `rubato deploy --example upper${to}\nrubato invoke upper hello${to}`;
   }, () => {}); // the view says what is wrong
-  root.append(el("div", {class: "line-view"},
+  const cut = el("p", {class: "quiet", hidden: true},
+    `This shows only ${mostZones} zones. The page of a zone's nodes links to its own timeline.`);
+  root.append(el("div", {class: "line-view"}, cut,
     el("p", {class: "quiet line-intro"}, "Each row is a node, each block a call. Rubato may skip a free node " +
       "and briefly delay a call for one that will complete it sooner."),
     el("div", {class: "row line-controls"}, pause,
@@ -203,12 +206,14 @@ export function open(root, parameters) {
 
   async function lookAround() {
     const names = await Promise.all([api("/zone"), api("/zones")]).then(
-      ([own, all]) => [own.zone, ...all.zones.map(zone => zone.Name)], error => {
+      ([own, all]) => parameters.zone ? [parameters.zone] : [own.zone, ...all.zones.map(zone => zone.Name)],
+      error => {
         if (error.code !== "denied") throw error;
         return [""]; // tenants see their calls in the zone that answers
       });
+    cut.hidden = new Set(names).size <= mostZones;
     for (const name of names) {
-      if (zones.has(name)) continue;
+      if (zones.has(name) || zones.size >= mostZones) continue;
       zones.set(name, newZone(name));
     }
     await Promise.all([...zones.values()].map(async zone =>

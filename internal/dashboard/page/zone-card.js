@@ -2,16 +2,20 @@
 // The current capacity and queue of each zone.
 import {readActivity} from "./activity.js";
 import {api, el, link, ms, query} from "./lib.js";
-import {allZones, badge, count, few, functionLink, memory, meter, partOfSlot, percent} from "./parts.js";
+import {allZones, count, few, functionLink, memory, meter, mostZones, partOfSlot, percent} from "./parts.js";
+import {zoneBadge} from "./zone-table.js";
 
 /** @typedef {import("./call-list.js").Call} Call */
 
 /** Fewer delayed calls say nothing about their effect. */
 const fewCalls = 10;
 
-export async function zoneCards() {
-  const [{zones, note, denied}, waiting] = await Promise.all([allZones(),
-    readActivity("/calls", {status: "waiting", limit: 500}).then(list => list.calls, () => [])]);
+/** @param {(zones: import("./parts.js").Zone[]) => void} showTable gets the zones if they are too many for cards */
+export async function zoneCards(showTable) {
+  const {zones, note, denied} = await allZones();
+  showTable(zones.length > mostZones ? zones : []);
+  if (zones.length > mostZones) return note && el("p", {class: "notice warn"}, note);
+  const waiting = await readActivity("/calls", {status: "waiting", limit: 500}).then(list => list.calls, () => []);
   if (denied) {
     return el("section", {class: "card"}, el("h2", {}, "Your queue"), queue(waiting, waiting.length),
       el("p", {class: "quiet"}, note));
@@ -23,7 +27,7 @@ export async function zoneCards() {
       const got = views[i], zone = name || (got.status === "fulfilled" ? got.value.zone : "");
       return el("section", {class: "card", "data-key": zone},
         el("h2", {}, el("a", {href: link("nodes", {zone})}, `Zone ${zone}`), " ",
-          state && badge(state, state === "live" ? "good" : "bad")),
+          state && zoneBadge(zones[i])),
         got.status === "rejected" ? el("p", {class: "notice error"}, got.reason.message) :
           describe(got.value, waiting.filter((/** @type {Call} */ call) => call.zone === zone)));
     })),

@@ -134,14 +134,14 @@ func (c *startCheck) stageNearby(ctx context.Context) error {
 
 // otherZones returns the other zones in which the function may run, as far as they are known.
 func (c *startCheck) otherZones(ctx context.Context) []string {
-	if len(c.sites) > 0 {
+	if len(c.sites) > 0 && !c.f.HasZonePattern() {
 		sites := slices.Compact(slices.Sorted(slices.Values(c.sites)))
 		return slices.DeleteFunc(sites, func(zone string) bool { return zone == c.zones.own })
 	}
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
 	names, _ := c.zones.admin.OtherZones(ctx) // without coordinators, the deployment fails anyway
-	return names
+	return fanout.Only(names...).Among(c.sites).Names
 }
 
 // stageIn stages the version in zones. It returns at the first failure, and without MinWarm at the first success. It
@@ -183,7 +183,7 @@ func (c *startCheck) failedZones() []string {
 // await returns the outcome in one zone, or the state StageStarting if ctx ends first or the zone is skipped.
 func (c *startCheck) await(ctx context.Context, zone string, maySkip func() bool) zoneview.Stage {
 	req := &admin.StageRequest{
-		ID: c.id, Function: &c.f, FastCheck: c.mode.fast, Discard: c.mode.discard, AtHome: c.atHome,
+		ID: c.id, Function: new(c.f.InZone(zone)), FastCheck: c.mode.fast, Discard: c.mode.discard, AtHome: c.atHome,
 	}
 	began := time.Now()
 	last := zoneview.Stage{State: zoneview.StageStarting}
@@ -252,11 +252,12 @@ func (c *startCheck) unfinished(named func(zone string) bool) string {
 
 // whySkipped returns the reason of this zone, or that of the first one to which the function is pinned.
 func (c *startCheck) whySkipped() string {
-	zone := c.zones.own
-	if len(c.sites) > 0 && !slices.Contains(c.sites, zone) {
-		zone = c.sites[0]
+	asked := slices.Concat([]string{c.zones.own}, slices.Sorted(maps.Keys(c.views)))
+	zones := fanout.Only(asked...).Among(c.sites).Names
+	if len(zones) == 0 {
+		return "no zone matches " + strings.Join(c.sites, " or ")
 	}
-	return fmt.Sprintf("zone %s: %s", zone, c.views[zone].Reason)
+	return fmt.Sprintf("zone %s: %s", zones[0], c.views[zones[0]].Reason)
 }
 
 // abandon terminates the sandboxes of a version that is not deployed. Zones that miss this do so after a while.

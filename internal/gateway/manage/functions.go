@@ -240,3 +240,8 @@ func (s *Functions) findForUpdate(r *http.Request, c gateway.Caller) (f api.Func
 	id, err = gateway.ChangeID(r, c)
 	return f, id, err
 }
+
+// inZones serves GET /v1/functions/{name}/zones.
+func (s *Functions) inZones(r *http.Request, c gateway.Caller) (any, error) {
+	return s.zones.admin.FunctionZones(r.Context(), c.Tenant, r.PathValue("name"), s.limits.Of(c.Tenant))
+}

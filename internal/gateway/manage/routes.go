@@ -41,6 +41,7 @@ func (m *API) functionRoutes() {
 	m.tenant(change, "PUT /v1/functions/{name}", m.ok(m.Functions.put))
 	m.tenant(change, "DELETE /v1/functions/{name}", m.noContent(m.Functions.delete))
 	m.tenant(coordinators, "GET /v1/functions/{name}/versions", m.ok(m.Functions.versions))
+	m.tenant(coordinators, "GET /v1/functions/{name}/zones", m.ok(m.Functions.inZones))
 	m.tenant(change, "POST /v1/functions/{name}/versions", m.ok(m.Functions.publish))
 	m.tenant(change, "DELETE /v1/functions/{name}/versions/{version}", m.noContent(m.Functions.unpublish))
 	m.tenant(catalogCopy, "GET /v1/functions/{name}/aliases", m.ok(m.Functions.aliases))

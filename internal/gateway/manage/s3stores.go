@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/fanout"
 )
 
 // checkS3 rejects an S3 store for a function whose connections cannot pass through a node's proxy.
@@ -39,12 +40,12 @@ func (z zones) unproxied(ctx context.Context, f *api.Function) (warnings []strin
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
 	names := f.Sites
-	if len(names) == 0 {
+	if len(names) == 0 || f.HasZonePattern() {
 		others, err := z.admin.OtherZones(ctx)
 		if err != nil {
 			return nil
 		}
-		names = append([]string{z.own}, others...)
+		names = fanout.Only(append([]string{z.own}, others...)...).Among(f.Sites).Names
 	}
 	var offered []string
 	required := f.Requires()

@@ -1,11 +1,11 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -69,7 +69,12 @@ func (s *schedules) run(r *http.Request, c gateway.Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	run, err := s.zones.admin.RunSchedule(r.Context(), found.Schedule.Zone, c.Tenant, found.Name)
+	zone := found.Schedule.Zone
+	if api.IsZonePattern(zone) {
+		return nil, fmt.Errorf("%w: schedule %s has the pattern %s, and so no manual run: call its function at a site",
+			api.ErrInvalid, found.Name, zone)
+	}
+	run, err := s.zones.admin.RunSchedule(r.Context(), zone, c.Tenant, found.Name)
 	return viewRun(&run, time.UTC), err
 }
 
@@ -167,11 +172,14 @@ func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, 
 	if err := limits.CheckZones(f); err != nil {
 		return "", err
 	}
+	if pattern := cmp.Or(requested, old); api.IsZonePattern(pattern) { // each zone checks pins and limits itself
+		return pattern, nil
+	}
 	if requested != "" && !limits.AllowsZone(requested) {
 		return "", fmt.Errorf("%w: zone %.80q: %s", api.ErrDenied, requested, limits.DescribeZones(f.Tenant))
 	}
 	f = s.limits.Placed(f)
-	allowed := func(zone string) bool { return len(f.Sites) == 0 || slices.Contains(f.Sites, zone) }
+	allowed := func(zone string) bool { return api.ZoneAllowed(f.Sites, zone) }
 	switch {
 	case requested != "":
 		zone = requested
@@ -189,7 +197,7 @@ func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, 
 		return "", fmt.Errorf("%w: zone %.80q: function %s runs only in %s: choose from these (--zone)",
 			api.ErrInvalid, zone, f.Name, strings.Join(f.Sites, ", "))
 	}
-	if zone == old {
+	if zone == old || api.IsZonePattern(zone) {
 		return zone, nil
 	}
 	return zone, s.zones.checkExists(ctx, f.Tenant, zone)

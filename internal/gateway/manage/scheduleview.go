@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -40,6 +41,9 @@ type zoneSchedules = fanout.Reply[map[string]schedule.Status]
 
 // view describes one schedule with its recent ticks.
 func (s *schedules) view(ctx context.Context, r *api.Resource) client.Schedule {
+	if api.IsZonePattern(r.Schedule.Zone) {
+		return s.views(ctx, r.Tenant, []api.Resource{*r})[0]
+	}
 	ctx, cancel := context.WithTimeout(ctx, queryAllTimeout)
 	defer cancel()
 	status, err := s.zones.admin.Schedule(ctx, r.Schedule.Zone, r.Tenant, r.Name)
@@ -54,16 +58,29 @@ func (s *schedules) view(ctx context.Context, r *api.Resource) client.Schedule {
 
 // views describes schedules of a tenant, with what the leaders of their zones reply in time.
 func (s *schedules) views(ctx context.Context, tenant string, all []api.Resource) []client.Schedule {
-	var names []string
+	working := sync.OnceValue(func() fanout.Zones { return s.workingZones(ctx, tenant) })
+	zones := make([][]string, len(all))
 	for i := range all {
-		names = append(names, all[i].Schedule.Zone)
+		zones[i] = []string{all[i].Schedule.Zone}
+		if api.IsZonePattern(zones[i][0]) {
+			zones[i] = s.tickingZones(&all[i], working())
+		}
 	}
-	slices.Sort(names)
-	names = slices.Compact(names)
-	replies := askAbout(ctx, fanout.Only(names...), tenant, s.zones.admin.Schedules).Replies
+	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(zones...))))
+	replies := map[string]*zoneSchedules{}
+	for _, reply := range askAbout(ctx, fanout.Only(names...), tenant, s.zones.admin.Schedules).Replies {
+		replies[reply.Zone] = &reply
+	}
 	out := make([]client.Schedule, len(all))
 	for i := range all {
-		out[i], _ = s.describe(&all[i], &replies[slices.Index(names, all[i].Schedule.Zone)])
+		if zone := all[i].Schedule.Zone; !api.IsZonePattern(zone) {
+			out[i], _ = s.describe(&all[i], replies[zone])
+			continue
+		}
+		out[i] = s.describeAll(&all[i], zones[i], replies)
+		if working().Err != nil {
+			out[i].Notes = append(out[i].Notes, "the other zones are unknown: the coordinators do not reply")
+		}
 	}
 	return out
 }

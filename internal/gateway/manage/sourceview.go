@@ -81,7 +81,7 @@ func (s *sources) describe(r *api.Resource, replies *sourceReplies) client.Sourc
 		i := slices.IndexFunc(reply.Value, func(status api.SourceStatus) bool { return status.Name == r.Name })
 		switch {
 		case !v.RunsIn(reply.Zone):
-		case reply.Err != nil && (v.Zone == reply.Zone || zoneAllowed(allowed, reply.Zone)):
+		case reply.Err != nil && (v.Zone == reply.Zone || api.ZoneAllowed(allowed, reply.Zone)):
 			unknown(reply.Zone, reply.Err.Error())
 		case reply.Err == nil && i >= 0:
 			status := reply.Value[i]

@@ -39,7 +39,7 @@ func (s *sources) allowedZones(r *api.Resource) ([]string, error) {
 func (s *sources) checkAllowed(r *api.Resource, allowed []string) error {
 	zone, limits := r.Source.Zone, s.limits.Of(r.Tenant)
 	switch {
-	case zone == api.AllZones || zoneAllowed(allowed, zone):
+	case zone == api.AllZones || api.ZoneAllowed(allowed, zone):
 		return nil
 	case !limits.AllowsZone(zone):
 		return fmt.Errorf("%w: zone %q: %s", api.ErrDenied, zone, limits.DescribeZones(r.Tenant))
@@ -119,7 +119,7 @@ func (s *sources) chooseZone(ctx context.Context, r *api.Resource, allowed []str
 	if err := s.zones.checkRuns(s.zones.own, "--zone"); err != nil {
 		return "", err
 	}
-	if zoneAllowed(allowed, s.zones.own) {
+	if api.ZoneAllowed(allowed, s.zones.own) {
 		switch own := s.findBroker(ctx, r, s.zones.own, nil); {
 		case len(own.failures) > 0:
 			return "", own.failures[0].err

@@ -23,11 +23,6 @@ type zoneError struct {
 	err  error
 }
 
-// zoneAllowed reports whether a zone is in a list, where an empty list means all zones.
-func zoneAllowed(allowed []string, zone string) bool {
-	return len(allowed) == 0 || slices.Contains(allowed, zone)
-}
-
 // expand returns the zone, or for api.AllZones all allowed ones.
 func (z zones) expand(ctx context.Context, tenant, zone string, allowed []string) fanout.Zones {
 	if zone != api.AllZones {
@@ -42,7 +37,7 @@ func (z zones) checkExists(ctx context.Context, tenant, zone string) error {
 		return nil
 	}
 	known := z.all(ctx)
-	if known.Err == nil && !slices.Contains(known.Names, zone) {
+	if known.Err == nil && !slices.Contains(known.Names, zone) && !z.admin.IsJoined(zone) {
 		return fmt.Errorf("%w: there is no zone %.80q; the zones are %s", api.ErrInvalid, zone, nameSome(known.Names))
 	}
 	return cmp.Or(known.Err, z.checkHosts(tenant, zone))

@@ -90,7 +90,7 @@ func (z zones) placeable(ctx context.Context, f *api.Function) (silent []string,
 	nodes, largest, required := 0, 0, f.Requires()
 	var reasons []string
 	fits := func(zone string) bool {
-		if len(f.Sites) > 0 && !slices.Contains(f.Sites, zone) {
+		if !api.ZoneAllowed(f.Sites, zone) {
 			return false
 		}
 		all, err := z.admin.LargestNodes(ctx, zone)
@@ -162,9 +162,9 @@ func (z zones) unknownZones(ctx context.Context, names []string) (warnings []str
 		return nil
 	}
 	for _, name := range names {
-		if !slices.Contains(known.Names, name) {
+		if len(known.Among([]string{name}).Names) == 0 {
 			warnings = append(warnings, fmt.Sprintf("there is no zone %s now; the zones are %s", name,
-				strings.Join(known.Names, ", ")))
+				nameSome(known.Names)))
 		}
 	}
 	return warnings

@@ -84,6 +84,7 @@ func (b *box) defaultEnv(image []string) []string {
 		fmt.Sprintf("AWS_LAMBDA_LOG_STREAM_NAME=[%d]%s", b.fn.Version, filepath.Base(b.dir)),
 		"PYTHONUNBUFFERED=1", // otherwise Python buffers its output until it exits
 	}
+	env = append(env, b.rt.cfg.Env...)
 	if b.fn.Web == nil { // a framework could take it for a sign that it gets events
 		env = append(env, "AWS_LAMBDA_INITIALIZATION_TYPE=on-demand")
 	}

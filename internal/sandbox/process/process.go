@@ -77,6 +77,8 @@ type Config struct {
 	GVisor string
 	// Watch makes the node poll processes to limit their memory, even if it could use cgroups.
 	Watch bool
+	// Env has variables for all sandboxes, as NAME=VALUE. A function can replace them.
+	Env []string
 }
 
 // DefaultConfig returns the values for production. Dir and Log have no default.

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -231,6 +232,10 @@ func (b *box) moduleConfig() wazero.ModuleConfig {
 		WithStdin(&b.in).WithStdout(&b.out).WithStderr(b.logs).
 		WithFSConfig(wazero.NewFSConfig().WithReadOnlyDirMount(b.inputs.Dir(), "/inputs")).
 		WithSysWalltime().WithSysNanotime().WithNanosleep(b.sleep).WithRandSource(rand.Reader)
+	for _, variable := range b.rt.cfg.Env {
+		name, value, _ := strings.Cut(variable, "=")
+		c = c.WithEnv(name, value)
+	}
 	for _, k := range slices.Sorted(maps.Keys(b.fn.Env)) {
 		c = c.WithEnv(k, b.fn.Env[k])
 	}

@@ -53,6 +53,8 @@ type Config struct {
 	// CompileWorkers is how many threads one compilation may use (default 2). More of them are faster,
 	// but take cores from running functions.
 	CompileWorkers int
+	// Env has variables for all sandboxes, as NAME=VALUE. A function can replace them.
+	Env []string
 }
 
 // DefaultConfig returns the values for production. Dir and Log have no default.

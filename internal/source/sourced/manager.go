@@ -196,7 +196,7 @@ func (m *Manager) define(r api.Resource) definition {
 	f, _ := c.Target(newCall(&r))
 	if account != nil && !account.Limits.AllowsZone(m.zone) {
 		d.excluded = fmt.Errorf("%w: %s", api.ErrDenied, account.Limits.DescribeZones(r.Tenant))
-	} else if len(f.Sites) > 0 && !slices.Contains(f.Sites, m.zone) {
+	} else if !api.ZoneAllowed(f.Sites, m.zone) {
 		d.excluded = fmt.Errorf("%w: function %s does not run in zone %s (--only-zone)", api.ErrDenied, f.Name, m.zone)
 	}
 	return d

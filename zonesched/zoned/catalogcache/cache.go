@@ -204,6 +204,9 @@ func (c *Cache) fresh() bool {
 	return t != nil && time.Since(*t) < 3*c.cfg.Interval
 }
 
+// Revision returns that of the copy. It is 0 until the coordinator has replied.
+func (c *Cache) Revision() uint64 { return c.revision.Load() }
+
 // AwaitRevision returns when the copy has a revision, and the Listener has got its changes.
 func (c *Cache) AwaitRevision(ctx context.Context, revision uint64) error {
 	return c.await(ctx, "", func() bool { return c.revision.Load() >= revision })

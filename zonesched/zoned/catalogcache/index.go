@@ -142,6 +142,9 @@ func (x *Index) snapshot() snapshot {
 	}
 	for f := range allVersions(s.Functions, s.Published) {
 		s.Version = max(s.Version, catalog.RunsFrom(f))
+		if f.HasZonePattern() {
+			s.Version = max(s.Version, catalog.PatternVersion)
+		}
 	}
 	for i := range s.Resources {
 		s.Version = max(s.Version, catalog.ResourceVersion(&s.Resources[i]))

@@ -43,7 +43,9 @@ func (c *Cache) servePeers(ctx context.Context) {
 				c.relay(ctx, q, replyTo)
 			} else if q.Kind == peerKind && q.Reads >= wire.OldestLogVersion &&
 				(c.deps.Leads() || tasks.Sleep(ctx, standbyDelay)) {
-				conn.Send(replyTo, c.page(q.Arg, q.Reads))
+				page := c.page(q.Arg, q.Reads)
+				catalog.ResolvePatterns(page.Functions, page.Published, c.cfg.Zone, q.Reads)
+				conn.Send(replyTo, page)
 			}
 		})
 	}))

@@ -191,7 +191,7 @@ func (t *Ticker) loop(ctx context.Context, core *schedule.Core) (paused bool) {
 func (t *Ticker) definitions() schedule.Event {
 	ev, parsed := schedule.Event{Kind: schedule.EvDefinitions}, map[[2]string]schedule.Definition{}
 	for _, r := range t.deps.Schedules() {
-		if r.Schedule.Zone != t.zone {
+		if !api.MatchZone(r.Schedule.Zone, t.zone) {
 			continue
 		}
 		key := [2]string{r.Schedule.Cron, r.Schedule.TimeZone}
@@ -204,6 +204,7 @@ func (t *Ticker) definitions() schedule.Event {
 		}
 		parsed[key] = d
 		d.Tenant, d.Name, d.Schedule = r.Tenant, r.Name, *r.Schedule
+		d.Here = t.zone
 		ev.Definitions = append(ev.Definitions, d)
 	}
 	t.parsed = parsed

@@ -1,0 +1,45 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/coordinator"
+)
+
+func TestThreeBrokenSitesOf200StandOut(t *testing.T) {
+	var shops []coordinator.ZoneStatus
+	for i := range 200 {
+		name := fmt.Sprint("shop", i)
+		shops = append(shops, coordinator.ZoneStatus{
+			Name: name, JoinedSite: name, State: coordinator.ZoneLive, HasDigest: true,
+			Digest: api.Digest{Zone: name, Site: name, Joined: true, Health: &api.ZoneHealth{}},
+		})
+	}
+	shops[1].State = coordinator.ZoneSilent
+	shops[2].Cloned = true
+	shops[3].Digest.Health.Problems = 1
+	shops[4].State, shops[4].Silence = coordinator.ZoneSilent, 90*24*time.Hour
+	var said zoneview.Problems
+	said.Add("till", wire.Remark{Problem: "disk\x1b[2J\nfull" + strings.Repeat(".", 1<<20)})
+	gateways := healthy()
+	gateways[1].Report.Zones = shops
+	gateways[1].Report.Problems = map[string]zoneview.Problems{"shop3": said}
+	d := diagnose(gateways, nil, time.Now())
+	var named []string
+	for _, f := range d.Findings {
+		named = append(named, f.Severity+" "+strings.Join(f.Where, ","))
+	}
+	want := []string{"problem zone shop1", "problem zone shop2", "warning zone shop3", "note site shop4"}
+	text := d.Text(200)
+	if !slices.Equal(named, want) || len(text) > 3000 || strings.Contains(text, "\x1b") ||
+		!strings.Contains(text, "197 of 200 zones") {
+		t.Errorf("%q\n%.3000s", named, text)
+	}
+}

@@ -1,0 +1,82 @@
+package zonesched
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// Gateways count a call where it arrives. But a broken site or version shows where calls run, so the leader counts
+// them there, too. No decision depends on these counts.
+
+// keptRuns limits the versions of a function that have counts.
+const keptRuns = 4
+
+// versionRuns has a function's counts, the most recently called version last.
+type versionRuns []api.Runs
+
+func (all *versionRuns) of(version uint64) *api.Runs {
+	if n := len(*all); n > 0 && (*all)[n-1].Version == version {
+		return &(*all)[n-1]
+	}
+	runs := api.Runs{Version: version}
+	if i := slices.IndexFunc(*all, func(r api.Runs) bool { return r.Version == version }); i >= 0 {
+		runs = (*all)[i]
+		*all = slices.Delete(*all, i, i+1)
+	}
+	*all = append((*all)[max(len(*all)+1-keptRuns, 0):], runs)
+	return &(*all)[len(*all)-1]
+}
+
+// zoneRuns counts the calls of all functions.
+type zoneRuns struct {
+	api.Runs
+	failedAt time.Time
+}
+
+// count adds the response to a call that was not forwarded.
+func (z *zoneRuns) count(now time.Time, f *function, version uint64, inv *api.Invocation, a *wire.Response) {
+	blameless := a.Code == api.CodeCanceled || a.Code == api.CodeOverloaded || a.Code == api.CodeDenied
+	returnsToSender := a.Rejected && inv.Forwarded != "" && !f.needsNoGrant()
+	if blameless || returnsToSender || a.Moved || f.excluded {
+		return
+	}
+	failed := a.Code != api.CodeOK || isServerError(f, inv, a)
+	runs := f.runs.of(version)
+	runs.Count(failed)
+	z.Count(failed)
+	if failed {
+		z.failedAt = now
+	} else if runMs := a.Timing.RunMs - a.Timing.BodyMs; a.Timing.InitMs == 0 && runMs > 0 {
+		runs.Time(math.Log(runMs))
+	}
+}
+
+// isServerError reports whether a response has an HTTP status of 500 or more. Decoding a handler's JSON would take the
+// loop too long. The search is enough, since quotes within the body are escaped.
+func isServerError(f *function, inv *api.Invocation, a *wire.Response) bool {
+	if a.HTTP != nil {
+		return a.HTTP.Status >= 500
+	}
+	if !inv.FromURL && !inv.Streams && f.spec.Web == nil {
+		return false
+	}
+	_, rest, _ := bytes.Cut(a.Result, []byte(`"statusCode"`))
+	return bytes.HasPrefix(bytes.TrimLeft(rest, `: "`), []byte("5"))
+}
+
+// Runs returns the current version of a function "tenant/name" with its counts, and nothing else of a ZoneVersion.
+func (in *Inspector) Runs(id string) api.ZoneVersion {
+	f := in.fleet.fns[id]
+	if f == nil {
+		return api.ZoneVersion{}
+	}
+	return api.ZoneVersion{Version: f.spec.Version, Runs: slices.Clone(f.runs)}
+}
+
+// AllRuns returns the counts of all functions together.
+func (in *Inspector) AllRuns() api.Runs { return in.fleet.runs.Runs }

@@ -1,0 +1,96 @@
+package zoned
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/durable"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/objectstore"
+)
+
+const (
+	// maxSkew is how far a site's clock may be from the hub's. The comparison includes the delay of a slow link.
+	maxSkew = 30 * time.Second
+	// markInterval is the time between two increments of api.DiskMark.Now. A copy that is younger passes for a restart.
+	markInterval = 5 * time.Minute
+	// Counting dead letters lists all objects. The pause after that is at least lettersInterval, and lettersPause times
+	// as long as the listing.
+	lettersInterval = 10 * time.Second
+	lettersPause    = 200
+)
+
+// health has those parts of api.ZoneHealth that need I/O, so that the loop only reads them.
+type health struct {
+	letters atomic.Uint32
+	disk    atomic.Pointer[api.DiskMark]
+	skew    func() time.Duration // hubclock.Clock.Skew; nil unless this is an edge site
+}
+
+// zoneHealth returns that of the next digest. Call it on the loop.
+func (s *scheduler) zoneHealth() *api.ZoneHealth {
+	runs := s.view.AllRuns()
+	return &api.ZoneHealth{
+		Revision: s.revision(), Calls: runs.Calls, Errors: runs.Errors, DeadLetters: s.health.letters.Load(),
+		Problems: uint32(len(s.problems())), Disk: s.health.disk.Load(),
+	}
+}
+
+// problems adds this scheduler's own to those of the core. Call it on the loop.
+func (s *scheduler) problems() zoneview.Problems {
+	all := s.view.Problems(time.Now())
+	if s.deps.HealthCheck != nil {
+		all.Add(s.cfg.Name, s.deps.HealthCheck().Remarks...)
+	}
+	if s.health.skew == nil {
+		return all
+	}
+	if skew := s.health.skew(); skew.Abs() > maxSkew {
+		all.Add("", wire.Remark{
+			Problem: fmt.Sprintf("its clock differs from the hub's by %v", skew.Round(time.Second)),
+			Fix:     "Synchronize it with NTP. Schedules, logs and the expiry of tokens follow it.",
+		})
+	}
+	return all
+}
+
+// countLetters keeps the number of dead letters up to date until the term is over. After an error the last one stays.
+func (e *env) countLetters(term context.Context) {
+	for term.Err() == nil {
+		began, n := time.Now(), uint32(0)
+		err := e.deps.Objects.Each(term, "t/", func(info objectstore.Info) {
+			if objectstore.IsDeadLetter(info.Key) {
+				n++
+			}
+		})
+		if err == nil {
+			e.health.letters.Store(n)
+		}
+		tasks.Sleep(term, min(max(lettersInterval, lettersPause*time.Since(began)), time.Hour))
+	}
+}
+
+// markDisk keeps the api.DiskMark of a joined site. While the disk is full, the mark stays as it is, or is missing.
+func (e *env) markDisk(ctx context.Context) {
+	file, mark := filepath.Join(e.cfg.Dir, "disk-mark"), api.DiskMark{Process: rand.Uint32()}
+	text, _ := os.ReadFile(file) // without the file, this is a new disk
+	if _, err := fmt.Sscan(string(text), &mark.Disk, &mark.Began); err != nil {
+		mark.Disk = rand.Uint32()
+	}
+	mark.Now = mark.Began
+	for range tasks.Poll(ctx, markInterval) {
+		mark.Now++
+		err := durable.Write(file, fmt.Appendln(nil, mark.Disk, mark.Now))
+		if err == nil {
+			e.health.disk.Store(new(mark))
+		}
+	}
+}
