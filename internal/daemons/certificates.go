@@ -12,22 +12,28 @@ import (
 // CertificateStore stores a machine's renewed certificates, if there are any, and returns those in use.
 type CertificateStore func(renewed api.Certificates) (api.Certificates, error)
 
-// serveCertificates lets the zone's leader reach a machine's store, until the connection is closed. The subject is one
-// of the machine's node, for which the NATS users of both nodes and schedulers have the permission. store may be nil.
-func (h *host) serveCertificates(ctx context.Context, zone, machine string, store CertificateStore) error {
+// reply handles the leader's query.
+func (store CertificateStore) reply(q *wire.Query) *wire.QueryReply {
+	var certificates api.Certificates
+	err := json.Unmarshal([]byte(q.Arg), &certificates)
+	if err == nil {
+		certificates, err = store(certificates)
+	}
+	text, _ := json.Marshal(certificates) // only strings
+	return wire.NewQueryReply(q, text, err)
+}
+
+// serveCertificates lets the zone's leader reach the store of a scheduler's machine, until the connection is closed.
+// The subject is one of the machine's node, which serves it on other machines: see noded.Deps.Certificates.
+func (z *Zone) serveCertificates(ctx context.Context) error {
+	store := z.cfg.Store.Certificates
 	if store == nil {
 		return nil
 	}
-	conn := messaging.NewConn(context.WithoutCancel(ctx), h.conn.bus, h.log)
-	subject := wire.SubjectNode(zone, machine, "certificates")
+	conn := messaging.NewConn(context.WithoutCancel(ctx), z.conn.bus, z.log)
+	subject := wire.SubjectNode(z.cfg.Zone.Zone, z.cfg.Zone.Name, "certificates")
 	_, err := conn.Subscribe(messaging.OnRequest(conn, subject, func(q *wire.Query, replyTo string) {
-		var certificates api.Certificates
-		err := json.Unmarshal([]byte(q.Arg), &certificates)
-		if err == nil {
-			certificates, err = store(certificates)
-		}
-		text, _ := json.Marshal(certificates) // only strings
-		conn.Send(replyTo, wire.NewQueryReply(q, text, err))
+		conn.Send(replyTo, store.reply(q))
 	}))
 	return err
 }

@@ -78,7 +78,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	if err = z.connect(ctx, cfg.NATS, name, cfg.Store.at(cfg.Site)); err != nil {
 		return nil, err
 	}
-	if err = z.serveCertificates(ctx, cfg.Zone.Zone, cfg.Zone.Name, cfg.Store.Certificates); err != nil {
+	if err = z.serveCertificates(ctx); err != nil {
 		return nil, err
 	}
 	remote := newSites(z.conn, &cfg)
@@ -335,15 +335,15 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	if err = n.connect(ctx, cfg.NATS, name, cfg.Store.at(cfg.Site)); err != nil {
 		return nil, err
 	}
-	if err = n.serveCertificates(ctx, cfg.Node.Zone, cfg.Node.Name, cfg.Store.Certificates); err != nil {
-		return nil, err
-	}
 	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
 	n.conn.health.Credentials = cfg.Store.Credentials
 	n.conn.health.Ephemeral = cfg.Ephemeral
 	deps := noded.Deps{
 		Bus: n.conn.messages(cfg.Near), Store: n.conn.objects, Results: n.conn.results, Log: log,
 		HealthCheck: n.conn.health.Result, Output: os.Stderr,
+	}
+	if store := cfg.Store.Certificates; store != nil {
+		deps.Certificates = store.reply
 	}
 	deps.Host, _, _ = net.SplitHostPort(n.conn.bus.Conn().LocalAddr()) // empty for a server in this process
 	if cfg.Attach.Enabled() {

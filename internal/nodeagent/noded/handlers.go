@@ -26,6 +26,7 @@ func (d *Daemon) subscribe() (unsubscribe func(), err error) {
 		messaging.OnRequest(c, own("logs"), d.onLogs), messaging.OnRequest(c, own("profile"), d.onProfile),
 		messaging.OnRequest(c, own("nested"), d.boxes.nested.onProbe),
 		messaging.OnRequest(c, own("sandboxes"), d.onSandboxes), messaging.OnRequest(c, own("purge"), d.onPurge),
+		messaging.OnRequest(c, own("certificates"), d.onCertificates),
 		{Pattern: own("objects"), Handler: d.onObjects}, messaging.OnRequest(c, own("pull"), d.boxes.streams.onPull),
 	} {
 		handlers[r.Pattern] = r.Handler
@@ -37,6 +38,13 @@ func (d *Daemon) subscribe() (unsubscribe func(), err error) {
 	}
 	return c.Subscribe(
 		messaging.Route{Pattern: own("*"), Handler: route}, messaging.Route{Pattern: all("*"), Handler: route})
+}
+
+// onCertificates delays the node's other messages while it writes a file, which happens once in years.
+func (d *Daemon) onCertificates(q *wire.Query, replyTo string) {
+	if d.deps.Certificates != nil {
+		d.conn.Send(replyTo, d.deps.Certificates(q))
+	}
 }
 
 func (d *Daemon) onRun(r *wire.Run) { d.loop.step(nodeagent.Event{Kind: nodeagent.EvRun, Run: r}) }

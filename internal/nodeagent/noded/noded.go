@@ -89,6 +89,9 @@ type Deps struct {
 	S3Stores []s3cache.Store
 	// HealthCheck returns the node's health check result for each heartbeat. It must be fast. It may be nil.
 	HealthCheck func() *wire.HealthCheck
+	// Certificates reads or renews those of the machine. It may be nil. It cannot have a subscription of its own, since
+	// NATS counts a request's second delivery to a connection as the one reply that a node may send.
+	Certificates func(*wire.Query) *wire.QueryReply
 	// Deny receives the addresses of the zone's model servers whenever they change. It must be fast. It may be nil.
 	Deny func(addresses []string)
 	Log  *slog.Logger
