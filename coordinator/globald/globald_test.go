@@ -326,7 +326,7 @@ func (b *bed) offer(u *wire.ModelUpdate) {
 // knows looks on the replica's loop.
 func (r *member) knows(zone string) bool {
 	known := make(chan bool, 1)
-	if !r.self.post(func() { known <- r.planning.known[zone] }) {
+	if !r.self.post(func() { known <- r.planning.known[zone] != nil }) {
 		return false
 	}
 	select {
