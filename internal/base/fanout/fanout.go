@@ -4,12 +4,11 @@ package fanout
 
 import (
 	"context"
+	"path"
 	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-
-	"github.com/rubato-faas/rubato/api"
 )
 
 // Concurrency limits the queries that one request has in flight. Further ones wait. The largest cluster needs
@@ -39,9 +38,14 @@ func All(ctx context.Context, own string, timeout time.Duration, others func(con
 	return Zones{names, err}
 }
 
-// Among keeps the zones that a list allows. An empty list allows all.
+// Among keeps the zones that a list of names and patterns allows. An empty list allows all.
 func (z Zones) Among(allowed []string) Zones {
-	z.Names = slices.DeleteFunc(slices.Clone(z.Names), func(name string) bool { return !api.ZoneAllowed(allowed, name) })
+	z.Names = slices.DeleteFunc(slices.Clone(z.Names), func(name string) bool {
+		return len(allowed) > 0 && !slices.ContainsFunc(allowed, func(pattern string) bool {
+			matches, _ := path.Match(pattern, name) // as api.MatchZone, which this layer cannot import
+			return matches
+		})
+	})
 	return z
 }
 

@@ -23,8 +23,8 @@ import (
 // maxInfoBytes limits a server's first message, and a proxy's response. A longer one fails.
 const maxInfoBytes = 64 << 10
 
-// errRefused marks a failure that will probably repeat, and has cost a TLS handshake or a request to the proxy.
-var errRefused = errors.New("refused")
+// errRejected marks a failure that will probably repeat, and has cost a TLS handshake or a request to the proxy.
+var errRejected = errors.New("rejected")
 
 // ParseProxy checks the URL of an HTTP proxy. Its error does not quote the URL, which may have a password.
 func ParseProxy(text string) (*url.URL, error) {
@@ -63,7 +63,7 @@ func (h *Hub) dial(ctx context.Context, address string, client *tls.Config, step
 	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
 		return nil, err
 	} else if err != nil {
-		return nil, fmt.Errorf("TLS handshake %w: %w", errRefused, err)
+		return nil, fmt.Errorf("TLS handshake %w: %w", errRejected, err)
 	}
 	c.handshake = time.Since(began)
 	if h.TLSFirst {
@@ -117,7 +117,7 @@ func (h *Hub) connect(ctx context.Context, address string, step time.Duration) (
 	case resp.StatusCode >= http.StatusInternalServerError:
 		return nil, fmt.Errorf("proxy %s does not reach the hub: %.80s", next, resp.Status)
 	case resp.StatusCode != http.StatusOK:
-		return nil, fmt.Errorf("proxy %s has %w the connection: %.80s", next, errRefused, resp.Status)
+		return nil, fmt.Errorf("proxy %s has %w the connection: %.80s", next, errRejected, resp.Status)
 	}
 	early := io.LimitReader(buffered, int64(buffered.Buffered())) // the hub may speak first
 	return proxiedConn{conn, io.MultiReader(early, conn)}, nil

@@ -19,7 +19,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
 
-// The NATS server's own dialer does not suit a shop's network. It retries a refused link twice a second for ever,
+// The NATS server's own dialer does not suit a shop's network. It retries a rejected link twice a second for ever,
 // resolves the hub's name although there is a proxy, needs the right date, and waits only 2 s for the reply to its
 // CONNECT. So it dials a tunnel on loopback instead, one for each address of the hub:
 //
@@ -36,10 +36,10 @@ const (
 	slowHandshake = time.Second
 	// patientDial replaces linkDial after a failure, and on a slow link. It allows a round trip of 4 s.
 	patientDial = 5 * time.Second
-	// refusedWithin is how soon the hub closes a link whose credentials it rejects.
-	refusedWithin = 4 * time.Second
-	// Each refusal doubles the pause, from linkRetry to maxRefusedPause. One costs about 6 kB.
-	maxRefusedPause = 5 * time.Minute
+	// rejectionTimeout is how soon the hub closes a link whose credentials it rejects.
+	rejectionTimeout = 4 * time.Second
+	// Each rejection doubles the pause, from linkRetry to maxRejectedPause. One costs about 6 kB.
+	maxRejectedPause = 5 * time.Minute
 	// Attempts without a reply cost little. After freeFailures, they pause for failedPause.
 	freeFailures = 60
 	failedPause  = 10 * time.Second
@@ -53,10 +53,10 @@ type tunnel struct {
 	ln      net.Listener
 	log     *slog.Logger
 
-	warnings           rate.Sometimes
-	failures, refusals int // in a row
-	slow               bool
-	pausedUntil        time.Time
+	warnings             rate.Sometimes
+	failures, rejections int // in a row
+	slow                 bool
+	pausedUntil          time.Time
 }
 
 // startTunnels starts those of a site that needs them. They outlive restarts of the NATS server.
@@ -116,14 +116,14 @@ func (t *tunnel) run(ctx context.Context) {
 func (t *tunnel) pauseAfter(err error) time.Duration {
 	if err == nil {
 		t.failures = 0
-		t.refusals = 0
+		t.rejections = 0
 		return 0
 	}
 	t.failures++
-	if errors.Is(err, errRefused) {
-		t.refusals++
+	if errors.Is(err, errRejected) {
+		t.rejections++
 		const doublings = 10 // enough for the maximum
-		return min(linkRetry<<min(t.refusals-1, doublings), maxRefusedPause)
+		return min(linkRetry<<min(t.rejections-1, doublings), maxRejectedPause)
 	}
 	if t.failures > freeFailures {
 		return failedPause
@@ -167,8 +167,8 @@ func (t *tunnel) carry(ctx context.Context, local net.Conn) error {
 	_, _ = io.Copy(inner, remote)
 	hangUp()
 	wait()
-	if time.Since(began) < refusedWithin {
-		return fmt.Errorf("the hub has %w the link: the site may be revoked", errRefused)
+	if time.Since(began) < rejectionTimeout {
+		return fmt.Errorf("the hub has %w the link: the site may be revoked", errRejected)
 	}
 	return nil
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/natstest"
 )
 
-func TestRefusedLinkBacksOff(t *testing.T) {
+func TestRejectedLinkBacksOff(t *testing.T) {
 	var link tunnel
 	attempts := 0
 	for day := time.Duration(0); day < 24*time.Hour; attempts++ {
-		day += link.pauseAfter(errRefused)
+		day += link.pauseAfter(errRejected)
 	}
 	if attempts > 300 {
 		t.Errorf("%d attempts in a day", attempts)
@@ -35,7 +35,7 @@ func TestDialVerifiesTheHub(t *testing.T) {
 		if verifyingWithoutClock(h.link.tls, "other.invalid:443").VerifyConnection(conn.ConnectionState()) == nil {
 			t.Error("a certificate for another name is accepted")
 		}
-		if _, err := hub.dial(t.Context(), h.addresses["a"], other, time.Minute); !errors.Is(err, errRefused) {
+		if _, err := hub.dial(t.Context(), h.addresses["a"], other, time.Minute); !errors.Is(err, errRejected) {
 			t.Errorf("with another CA: %v", err)
 		}
 	}
