@@ -238,7 +238,7 @@ var silent = []string{
 	"rubato cancel", "rubato flush", "rubato global", "rubato zone", "rubato node",
 	"rubato site", "rubato site cut", "rubato site heal", "rubato init", "rubato init add", "rubato init move",
 	"rubato init renew", "rubato init kubernetes", "rubato dev", "rubato import",
-	"rubato site join", "rubato revoke site", "rubato revoke machine", "rubato revoke earlier",
+	"rubato site join", "rubato site renew", "rubato revoke site", "rubato revoke machine", "rubato revoke earlier",
 }
 
 func TestEveryCommandExplainsItself(t *testing.T) {

@@ -144,12 +144,6 @@ type zoneColumn struct {
 
 func optionalColumns() []zoneColumn {
 	return []zoneColumn{
-		{"PROBLEMS", func(d *api.Digest) string {
-			if d.Health == nil || d.Health.Problems == 0 {
-				return ""
-			}
-			return fmt.Sprint(d.Health.Problems)
-		}},
 		{"LINK kB/s", func(d *api.Digest) string {
 			if d.Link == nil {
 				return ""
@@ -177,6 +171,12 @@ func optionalColumns() []zoneColumn {
 				}
 			}
 			return strings.Join(zones, ", ")
+		}},
+		{"PROBLEMS", func(d *api.Digest) string {
+			if d.Health == nil || d.Health.Problems == 0 {
+				return ""
+			}
+			return fmt.Sprint(d.Health.Problems)
 		}},
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -92,6 +93,13 @@ func (m *machine) moveNetwork() {
 	m.write(m.config(), config)
 }
 
+// awaitSaved waits until a function survives a power cut. A scheduler saves its catalog in the background.
+func (m *machine) awaitSaved(function string) {
+	poller.NoError(m.t, "catalog.json has "+function, func() error {
+		return exec.Command("grep", "-rq", "--include=catalog.json", `"`+function+`"`, filepath.Join(m.dir, "etc")).Run()
+	})
+}
+
 func (m *machine) daysValid() int {
 	conn, err := tls.Dial("tcp", strings.TrimPrefix(m.server, "https://"),
 		m.http.Transport.(*http.Transport).TLSClientConfig)
@@ -116,6 +124,7 @@ func TestSiteLivesWithoutAVisit(t *testing.T) {
 	billed := func(calls int) string { return fmt.Sprintf(`till +shop +shop +%d `, calls) }
 	shop.see("invoke till", "sold")
 	shop.see("usage", billed(1))
+	shop.awaitSaved("till")
 
 	t.Log("after a power cut, it has no time, no link and another address")
 	shop.kill()

@@ -8,7 +8,7 @@ const mostNames = 12;
 
 /** @param {string} path of the function @param {Object<string, string>} headers */
 export async function functionZones(path, headers) {
-  const {zones} = await api(path + "/zones", {headers});
+  const {zones} = await api(`${path}/zones`, {headers});
   /** @type {Map<string, any[]>} */
   const groups = new Map();
   for (const zone of zones) {
