@@ -21,11 +21,12 @@ type ZoneHealth struct {
 // at its start and every few minutes, and reports a value only after it has stored it. So after a restart it begins at
 // or above all that it has reported. A process that began lower has started from a copy.
 type DiskMark struct {
-	_msgpack struct{} `msgpack:",as_array"`
 	// Disk and Process are random. They are chosen when the file is created, and at each start.
-	Disk, Process uint32
+	Disk    uint32 `msgpack:"d"`
+	Process uint32 `msgpack:"p"`
 	// Began is the counter that the process has found, and Now its present value.
-	Began, Now uint32
+	Began uint32 `msgpack:"b"`
+	Now   uint32 `msgpack:"n"`
 }
 
 // IsCopyOf reports whether m cannot follow an earlier mark on one disk. Both may be nil.

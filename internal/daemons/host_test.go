@@ -19,7 +19,7 @@ func TestDirectoryIsFreeAlthoughAChildHasACopyOfItsLock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer unix.Close(copied)
+	defer func() { _ = unix.Close(copied) }()
 	if _, err := LockDir(dir); !errors.Is(err, api.ErrUnavailable) {
 		t.Fatalf("second lock: %v", err)
 	}

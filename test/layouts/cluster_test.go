@@ -142,7 +142,7 @@ func (m *machine) configure(yaml string) { m.write(m.config(), m.read(m.config()
 func (m *machine) launch(flags ...string) {
 	log, err := os.OpenFile(filepath.Join(m.dir, m.name+".log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	must(m.t, err)
-	defer log.Close()
+	defer func() { must(m.t, log.Close()) }()
 	args := []string{"site", "-c", filepath.Join(m.dir, m.config()), "--slots", "8"}
 	m.process = exec.Command(m.program, append(args, flags...)...)
 	m.process.Stderr = log

@@ -62,7 +62,7 @@ func shopProxy(t *testing.T, hub string, offline *atomic.Bool) string {
 			return
 		}
 		site, buffered, _ := http.NewResponseController(w).Hijack()
-		defer site.Close()
+		defer func() { _ = site.Close() }()
 		fmt.Fprint(site, "HTTP/1.1 200 OK\r\n\r\n")
 		const tlsHandshake = 22
 		if first, err := buffered.Peek(1); err != nil || first[0] != tlsHandshake {
@@ -72,8 +72,11 @@ func shopProxy(t *testing.T, hub string, offline *atomic.Bool) string {
 		if err != nil {
 			return
 		}
-		defer server.Close()
-		go func() { _, _ = io.Copy(site, server); site.Close() }()
+		defer func() { _ = server.Close() }()
+		go func() {
+			_, _ = io.Copy(site, server)
+			_ = site.Close()
+		}()
 		_, _ = io.Copy(server, buffered)
 	}))
 	t.Cleanup(proxy.Close)
@@ -104,7 +107,7 @@ func (m *machine) daysValid() int {
 	conn, err := tls.Dial("tcp", strings.TrimPrefix(m.server, "https://"),
 		m.http.Transport.(*http.Transport).TLSClientConfig)
 	must(m.t, err)
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	return int(time.Until(conn.ConnectionState().PeerCertificates[0].NotAfter).Round(24*time.Hour).Hours() / 24)
 }
 
