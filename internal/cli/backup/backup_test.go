@@ -379,8 +379,8 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	})
 	l.retry(hub, "tenant", "create", "gone")
 	polltest.Until(t, "the site has nothing of the old tenant", func() bool {
-		_, out := l.try(shop, "objects", "--as", "gone", "-o", "json")
-		return strings.TrimSpace(out) == "[]"
+		out, err := l.command(shop, "objects", "--as", "gone", "-o", "json").Output() // a warning names the other places
+		return err == nil && strings.TrimSpace(string(out)) == "[]"
 	})
 
 	records := l.rubato(0, hub, "audit", "--last", "0")
