@@ -4664,6 +4664,10 @@ components:
       properties:
         leader: {type: string, description: The leading coordinator.}
         zones: {type: [array, 'null'], items: {$ref: '#/components/schemas/ZoneStatus'}}
+        unlinked:
+          type: array
+          items: {$ref: '#/components/schemas/ZoneStatus'}
+          description: The zones of joined sites that have never reported.
         shares: {type: [array, 'null'], items: {$ref: '#/components/schemas/Share'}}
         pool: {$ref: '#/components/schemas/SharedModel'}
         site_tenants:
@@ -4686,13 +4690,16 @@ components:
       required: [Name, State, Heard, Stale, Age, Digest, Pending]
       properties:
         Name: {type: string}
-        State: {type: string, enum: [live, silent, unheard], description: Only `live` zones are known to serve calls.}
+        State: {type: string, enum: [live, silent, unheard, unlinked], description: Only `live` zones are known to serve calls.}
         Heard: {type: boolean, description: A digest has arrived.}
         Stale: {type: boolean, description: The digest is too old to use.}
         Age: {type: integer, format: int64, description: 'Age of the digest, in nanoseconds.'}
         Digest: {$ref: '#/components/schemas/ZoneDigest'}
         Pending: {type: integer, description: Model updates that await a merge.}
-        NeverLinked: {type: boolean, description: A joined site that has never reported.}
+        Silence: {type: integer, format: int64, description: Nanoseconds since its last report or the coordinator's start.}
+        Cloned: {type: boolean, description: Two machines have reported as this site within a day.}
+        JoinedSite: {type: string, description: Its site if that is a joined one.}
+        Behind: {type: boolean, description: It lacks a change of the catalog or some code.}
         Generation: {type: integer, format: int64, description: Of a joined site's epochs. Each new disk raises it.}
     ZoneDigest:
       description: The summary that a zone's leader reports every second.
@@ -4704,6 +4711,15 @@ components:
         region: {type: string}
         regions: {type: array, items: {type: string}, description: 'The other regions, the nearest first.'}
         joined: {type: boolean, description: It is at a joined site.}
+        health:
+          type: object
+          description: Missing up to 0.7.0.
+          properties:
+            revision: {type: integer, format: int64}
+            calls: {type: integer, format: int64}
+            errors: {type: integer, format: int64}
+            dead_letters: {type: integer}
+            problems: {type: integer}
         home_zones: {type: boolean, description: Its leader has that setting on.}
         release: {type: string, description: That of its leader.}
         input_sites: {type: array, items: {type: string}, description: Sites with inputs of recent calls.}
@@ -4971,12 +4987,21 @@ components:
         etcd: {type: [array, 'null'], items: {$ref: '#/components/schemas/EtcdHealth'}}
         streams: {type: [array, 'null'], items: {$ref: '#/components/schemas/StreamHealth'}}
         nats_embedded: {type: boolean}
+        own_problems: {type: array, items: {$ref: '#/components/schemas/ZoneProblem'}}
+        problems:
+          type: object
+          additionalProperties: {type: [array, 'null'], items: {$ref: '#/components/schemas/ZoneProblem'}}
+          description: Those of other zones, by name.
         nats_remarks:
           type: object
           additionalProperties: {type: array, items: {$ref: '#/components/schemas/Remark'}}
           description: Damaged data and differing replicas of the embedded NATS servers, by machine.
         coordinators: {type: [array, 'null'], items: {$ref: '#/components/schemas/CoordinatorHealth'}}
         zones: {type: [array, 'null'], items: {$ref: '#/components/schemas/ZoneStatus'}}
+        unlinked:
+          type: array
+          items: {$ref: '#/components/schemas/ZoneStatus'}
+          description: The zones of joined sites that have never reported.
         unisolated:
           $ref: '#/components/schemas/VersionList'
           description: Newest and published versions that run without isolation unintentionally.
@@ -5014,6 +5039,13 @@ components:
         credentials: {$ref: '#/components/schemas/Credentials'}
         limits_names: {type: boolean, description: A coordinator has names_per_function.}
         ephemeral: {type: boolean, description: The node is one of a pool.}
+    ZoneProblem:
+      description: A problem of a zone, or of one of its machines.
+      allOf:
+        - $ref: '#/components/schemas/Remark'
+        - type: object
+          properties:
+            machine: {type: string}
     Remark:
       description: A problem that a daemon has found.
       type: object

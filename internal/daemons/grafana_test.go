@@ -25,6 +25,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached/servertest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 const (
@@ -140,6 +141,10 @@ func scraped(ctx context.Context, t *testing.T) string {
 	chat.want(servertest.Word, chatPath, chatBody("m", "hi", false))
 	chat.untilHas("/v1/llm", "output_tokens", true)
 	deployWithS3(ctx, t, cl.GatewayURL("edge"))
+	polltest.Until(t, "the coordinator has a digest", func() bool {
+		zones := cl.Globals[0].Daemon.Zones(ctx)
+		return len(zones) > 0 && zones[0].HasDigest
+	})
 	w := httptest.NewRecorder()
 	for _, daemon := range []prometheus.Gatherer{cl.Globals[0].Metrics(), cl.Nodes[0].Metrics()} {
 		promhttp.HandlerFor(daemon, promhttp.HandlerOpts{}).

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/examples/functions"
@@ -65,6 +66,9 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	o.Zone.Gateway.Tokens = []gateway.Token{
 		{Token: tenantToken, Tenant: "acme"}, {Token: operatorToken, Tenant: "ops", Operator: true},
 	}
+	o.Zone.Store.Certificates = func(api.Certificates) (api.Certificates, error) { // test/layouts has the real store
+		return api.Certificates{"cert.pem": "text"}, nil
+	}
 	o.Zone.Gateway.CustomDomains = map[string]string{"orders.example.org": "orders.acme"}
 	o.Zone.Models.Tenant, o.Zone.Models.Callers = "ops", []string{"acme"}
 	o.Attach = []daemons.Attachment{{URL: servertest.OpenAI(t, servertest.Model{Name: "llama"}).URL}}
@@ -97,6 +101,8 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.do(200, "getIdentity", "", "")
 	c.await("listAuditRecords", "?limit=1", `"action":"function.restart"`)
 	c.await("getUsage", "?by=tenant", `"included":[{`)
+	c.do(200, "getCertificates", "edge-s1", "")
+	c.do(200, "renewCertificates", "edge-s1", `{"cert.pem": "text"}`)
 	c.guides()
 	c.operations()
 	c.schedules()
@@ -278,16 +284,20 @@ func (c *specClient) deadLetters() {
 	c.do(400, "putAsyncPolicy", "wordcount", `{"retries": 21}`)
 	c.do(200, "putAsyncPolicy", "wordcount", `{"retries": 1, "on_success": "later"}`)
 	var ids []string
-	for range 2 {
+	for range 4 {
 		c.do(202, "invoke", "wordcount", "", "X-Input", "books/a", "Prefer", "respond-async")
 	}
-	c.await("listDeadLetters", "?limit=1&function=later", `"next"`)
+	c.await("listDeadLetters", "?limit=3&function=later", `"next"`)
 	_, page := c.do(200, "listDeadLetters", "?function=later", "")
 	for _, m := range regexp.MustCompile(`"id": ?"(\w+)"`).FindAllStringSubmatch(page, -1) {
 		ids = append(ids, m[1])
 	}
 	c.do(200, "getDeadLetter", ids[0], "")
 	c.do(200, "getDeadLetterPayload", ids[0], "")
+	c.do(200, "listDeadLettersOfZone", "edge?function=later", "")
+	c.do(200, "getDeadLetterOfZone", "edge "+ids[2], "")
+	c.do(200, "getDeadLetterPayloadOfZone", "edge "+ids[2], "")
+	c.do(204, "deleteDeadLetterOfZone", "edge "+ids[2], "")
 	c.do(404, "resendDeadLetter", ids[0], "")
 	c.do(204, "deleteDeadLetter", ids[0], "")
 	c.do(404, "deleteDeadLetter", ids[0], "")
@@ -295,6 +305,7 @@ func (c *specClient) deadLetters() {
 	c.do(200, "deployFunction", "later",
 		fmt.Sprintf(`{"runtime": "process", "artifact": "%x"}`, sha256.Sum256(c.script("wordcount"))))
 	c.do(202, "resendDeadLetter", ids[1], "")
+	c.do(202, "resendDeadLetterOfZone", "edge "+ids[3], "")
 	c.do(204, "deleteFunction", "later", "")
 }
 
@@ -352,6 +363,7 @@ func (c *specClient) calls() {
 	c.do(200, "searchLogs", "?function=sleep&since_ms=1&last=5", "")
 	c.do(404, "searchLogs", "?app=missing", "")
 	c.do(200, "getUse", "wordcount", "")
+	c.await("getFunctionZones", "wordcount", `"runs"`)
 	c.do(200, "getHour", "wordcount", "")
 	c.do(200, "listSandboxes", "wordcount", "")
 }

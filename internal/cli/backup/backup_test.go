@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -355,7 +356,13 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 		l.rubato(0, hub, "deploy", "echo", function, "--env", "A=B")
 	}
 	l.rubato(0, hub, "alias", "echo", "stable", "1")
-	before := l.rubato(0, hub, "versions", "echo", "-o", "json")
+	versions := func() (all []map[string]any) {
+		if err := json.Unmarshal([]byte(l.stdout(hub, "versions", "echo", "-o", "json")), &all); err != nil {
+			t.Fatal(err)
+		}
+		return all
+	}
+	before := slices.Delete(versions(), 1, 2) // a backup has the last three versions and the published ones
 	l.rubato(0, hub, "secret", "set", "PASSWORD", "--file", text)
 	l.rubato(0, hub, "deploy", "guarded", function, "--secret", "PASSWORD", "--max-running", "3", "--retries", "2")
 	l.rubato(0, hub, "private", "guarded")
@@ -371,7 +378,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.rubato(3, hub, "invoke", "echo", "fail for good", "--async", "--wait")
 	var letters string
 	for !strings.Contains(letters, "for good") && !t.Failed() { // it is stored right after the result
-		letters = l.rubato(0, hub, "dead-letters", "-o", "json")
+		letters = l.stdout(hub, "dead-letters", "-o", "json")
 	}
 
 	polltest.Until(t, "the hub and the site have confirmed the deletion", func() bool {
@@ -455,10 +462,10 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	}
 	l.retry(hub, "invoke", "echo", "again")
 	l.retry(hub, "invoke", "echo:stable", "again")
-	if after := l.rubato(0, hub, "versions", "echo", "-o", "json"); after != before {
-		t.Errorf("versions were\n%s\nand are now\n%s", before, after)
+	if after := versions(); !reflect.DeepEqual(after, before) {
+		t.Errorf("versions were\n%v\nand are now\n%v", before, after)
 	}
-	if again := l.rubato(0, hub, "dead-letters", "-o", "json"); again != letters {
+	if again := l.stdout(hub, "dead-letters", "-o", "json"); again != letters {
 		t.Errorf("dead letters were %s, and are now %s", letters, again)
 	}
 	l.checkAudit(hub, records)
@@ -544,4 +551,14 @@ func TestRestoreWaitsForTheStreams(t *testing.T) {
 		t.Fatal(err)
 	}
 	places.close()
+}
+
+// stdout returns the output of a command that must succeed, without its warnings about other places.
+func (l *lost) stdout(host string, args ...string) string {
+	l.t.Helper()
+	out, err := l.command(host, args...).Output()
+	if err != nil {
+		l.t.Fatalf("rubato %s: %v", strings.Join(args, " "), err)
+	}
+	return string(out)
 }
