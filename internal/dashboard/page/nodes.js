@@ -2,7 +2,9 @@
 import {api, bytes, el, every, link, ms, remember, time} from "./lib.js";
 import {leaders} from "./leaders.js";
 import {modes} from "./modes.js";
-import {allZones, badge, change, confirmed, count, denied, few, memory, meter, mostZones, partOfSlot, percent} from "./parts.js";
+import {
+  allZones, badge, change, confirmed, count, denied, few, memory, meter, mostZones, partOfSlot, percent,
+} from "./parts.js";
 import {patch} from "./patch.js";
 import {table} from "./table.js";
 import {zoneTable} from "./zone-table.js";
