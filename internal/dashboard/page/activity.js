@@ -3,7 +3,7 @@
 import {chart} from "./chart.js";
 import {deploymentLegend} from "./deployments.js";
 import {api, currentView, el, link, ms, query, time} from "./lib.js";
-import {badge, few, percent, stat} from "./parts.js";
+import {badge, few, mostZones, percent, stat} from "./parts.js";
 
 /**
  * @typedef {{calls: number, per_second: number, failed: number, rejected: number, cold: number, late: number,
@@ -50,12 +50,16 @@ export function rangePicker(view, minutes) {
  */
 export const readActivity = (path, parameters) => api(`/activity${path}${query(parameters)}`);
 
+/** Lists the first zones, and counts the others. @param {string[]} zones */
+const nameSome = zones =>
+  zones.slice(0, mostZones).join(", ") + (zones.length > mostZones ? ` and ${zones.length - mostZones} more` : "");
+
 /** Says which zones are not included. @param {Coverage} coverage */
 export function gaps({missing}) {
   const zones = missing.filter(name => name !== "coordinator");
   return [
     zones.length < missing.length && "The coordinator does not respond, so this covers only the gateway's zone.",
-    zones.length > 0 && `Not included, because the leader does not respond: ${zones.join(", ")}.`,
+    zones.length > 0 && `Not included, because the leader does not respond: ${nameSome(zones)}.`,
   ].filter(Boolean).map(text => el("p", {class: "notice warn"}, text));
 }
 

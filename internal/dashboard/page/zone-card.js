@@ -14,7 +14,7 @@ const fewCalls = 10;
 export async function zoneCards(showTable) {
   const {zones, note, denied} = await allZones();
   showTable(zones.length > mostZones ? zones : []);
-  if (zones.length > mostZones) return note && el("p", {class: "notice warn"}, note);
+  if (zones.length > mostZones) return note ? el("p", {class: "notice warn"}, note) : null;
   const waiting = await readActivity("/calls", {status: "waiting", limit: 500}).then(list => list.calls, () => []);
   if (denied) {
     return el("section", {class: "card"}, el("h2", {}, "Your queue"), queue(waiting, waiting.length),

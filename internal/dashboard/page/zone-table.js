@@ -66,7 +66,7 @@ export function zoneTable() {
   }}));
   search.value = currentView()[1].zones ?? "";
   const element = el("section", {class: "card", hidden: true}, el("h2", {}, "Zones"),
-    el("div", {class: "filters"}, el("label", {}, "Name, state or release", search)), summary, list.element);
+    el("div", {class: "filters"}, el("label", {}, "Search", search)), summary, list.element);
 
   function draw() {
     const wanted = search.value.trim().toLowerCase();
