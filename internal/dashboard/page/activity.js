@@ -67,7 +67,8 @@ export function gaps({missing}) {
 export function period(a) {
   const later = a.zones.filter(zone => zone.since_ms > a.since_ms + minuteMs);
   return el("p", {class: "quiet"}, `Calls completed from ${time(a.since_ms)} to ${time(a.now_ms)}.`,
-    later.map(zone => ` The data of zone ${zone.zone} starts at ${time(zone.since_ms)}.`));
+    later.length > mostZones ? ` The data of ${later.length} zones starts later.` :
+      later.map(zone => ` The data of zone ${zone.zone} starts at ${time(zone.since_ms)}.`));
 }
 
 /** @param {Stats} s */
