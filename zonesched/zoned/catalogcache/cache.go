@@ -128,6 +128,9 @@ func New(cfg Config, deps Deps) *Cache {
 	}
 	c.settings.Store(&map[string]string{})
 	c.file = newFile(cfg.Dir, deps.Log, c.snapshot, func() { tasks.Notify(c.savedChanged) })
+	if cfg.Site != "" {
+		c.file.promptBytes = promptAtSite
+	}
 	c.artifacts = newArtifacts(&c.deps, c.artifactsInUse)
 	c.copier = newCopier(&c.deps, func() bool { return !c.isLoaded() || deps.Leads() })
 	return c

@@ -37,6 +37,10 @@ const (
 	maxSaveDelay = time.Minute
 )
 
+// promptAtSite is the size up to which a site's file is written without that delay. A site may boot without its link,
+// and one slow flush of an SD card would keep a function that it already serves out of the file for many seconds.
+const promptAtSite = 256 << 10
+
 // file is catalog.json.
 type file struct {
 	path    string
@@ -45,6 +49,8 @@ type file struct {
 	write   func(path string, b []byte) error
 	dirty   chan struct{} // has one entry while the file is out of date
 	journal *journal
+	// bytes is the size of the last write. Below promptBytes, the next one does not wait.
+	bytes, promptBytes int
 }
 
 func newFile(dir string, log *slog.Logger, content func() snapshot, saved func()) *file {
@@ -107,11 +113,19 @@ func (f *file) keepSaved(ctx context.Context) {
 			f.log.Warn("copy of the catalog not saved; retrying later", "err", err)
 			f.markDirty()
 			tasks.Sleep(ctx, maxSaveDelay)
-		} else if err := f.journal.follow(ctx, min(saveBackoff*time.Since(started), maxSaveDelay)); err != nil {
+		} else if err := f.journal.follow(ctx, f.delayAfter(time.Since(started))); err != nil {
 			f.log.Warn("changes of tenants and tokens not appended; saving the whole catalog", "err", err)
 			f.markDirty()
 		}
 	}
+}
+
+// delayAfter returns the time between a write and the next one.
+func (f *file) delayAfter(took time.Duration) time.Duration {
+	if f.bytes < f.promptBytes {
+		return 0
+	}
+	return min(saveBackoff*took, maxSaveDelay)
 }
 
 func (f *file) save() error {
@@ -119,5 +133,6 @@ func (f *file) save() error {
 	if err != nil {
 		return err
 	}
+	f.bytes = len(b)
 	return f.write(f.path, b)
 }
