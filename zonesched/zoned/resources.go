@@ -1,6 +1,8 @@
 package zoned
 
 import (
+	"fmt"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
@@ -25,12 +27,15 @@ func (s *scheduler) notifyReaders(r *api.Resource) {
 		tasks.Notify(s.sourcesChanged)
 	case api.KindAccount:
 		tasks.Notify(s.sourcesChanged)
-		restricted := r.Account.Blocked() || r.Account != nil && len(r.Account.Limits.Zones) > 0
-		if restricted || s.restricted[r.Tenant] { // see activeSchedules
+		restriction := "" // all that activeSchedules reads of the account
+		if a := r.Account; a != nil && (a.Blocked() || len(a.Limits.Zones) > 0) {
+			restriction = fmt.Sprint(a.Blocked(), a.Limits.Zones)
+		}
+		if restriction != s.restricted[r.Tenant] {
 			tasks.Notify(s.schedulesChanged)
 		}
-		if restricted {
-			s.restricted[r.Tenant] = true
+		if restriction != "" {
+			s.restricted[r.Tenant] = restriction
 		} else {
 			delete(s.restricted, r.Tenant)
 		}

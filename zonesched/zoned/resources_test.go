@@ -10,7 +10,7 @@ func TestOnlyRelevantChangesRereadSchedulesAndSources(t *testing.T) {
 	account := func(state api.TenantState) api.Resource {
 		return api.Resource{Kind: api.KindAccount, Account: &api.Account{State: state}}
 	}
-	s := &scheduler{restricted: map[string]bool{}}
+	s := &scheduler{restricted: map[string]string{}}
 	for i, c := range []struct {
 		change             api.Resource
 		schedules, sources int

@@ -56,8 +56,8 @@ type scheduler struct {
 	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
 	schedulesChanged chan struct{}
 	sourcesChanged   chan struct{}
-	restricted       map[string]bool // tenants; owned by ResourcesChanged
-	rejections       rate.Sometimes  // limits the log messages about old nodes
+	restricted       map[string]string // by tenant; owned by ResourcesChanged
+	rejections       rate.Sometimes    // limits the log messages about old nodes
 	isolation        isolation
 	trial            trialStore
 	// historyFlushes asks persistHistories to store the histories now, and to reply.
@@ -88,7 +88,7 @@ func newScheduler(e *env, handle func(*message)) (*scheduler, error) {
 	s.secrets.byID = map[string]api.Resource{}
 	s.deny.sentAt, s.rejections.Interval = time.Now(), time.Minute
 	s.schedulesChanged, s.sourcesChanged = make(chan struct{}, 1), make(chan struct{}, 1)
-	s.restricted = map[string]bool{}
+	s.restricted = map[string]string{}
 	s.trial.changed = make(chan struct{}, 1)
 	s.historyFlushes = make(chan chan<- error)
 	s.stats.Store(&Stats{})
