@@ -21,6 +21,8 @@ type Alias struct {
 	OtherPermille int    `msgpack:"w,omitempty" json:"other_permille,omitempty"`
 	// Description is the owner's.
 	Description string `msgpack:"d,omitempty" json:"description,omitempty"`
+	// Sticky gives all calls with one affinity key the same version.
+	Sticky bool `msgpack:"s,omitempty" json:"sticky,omitempty"`
 }
 
 // Published is what a function has beside its newest version: the versions that are kept, aliases and controls.
@@ -29,6 +31,8 @@ type Published struct {
 	Versions []Function `msgpack:"v,omitempty" json:"versions,omitempty"`
 	Aliases  []Alias    `msgpack:"a,omitempty" json:"aliases,omitempty"` // in order of name
 	Controls Controls   `msgpack:"c,omitempty" json:"controls,omitzero"`
+	// Rollout is nil unless one is in progress.
+	Rollout *ZoneRollout `msgpack:"r,omitempty" json:"rollout,omitempty"`
 }
 
 // Choose returns the version that a qualifier means: a number or an alias. 0 is the newest version. draw is a random
@@ -47,14 +51,25 @@ func (p *Published) Choose(qualifier string, draw int) (version uint64, ok bool)
 }
 
 // Draw returns the call's draw for Choose. A retry with the same idempotency key has the same one.
-func (i *Invocation) Draw() int {
-	sum := sha256.Sum256([]byte(cmp.Or(i.IdemKey, i.ID)))
+func (i *Invocation) Draw() int { return drawOf(cmp.Or(i.IdemKey, i.ID)) }
+
+// Draw is Invocation.Draw, except that a sticky alias draws by the affinity key if the call has one.
+func (p *Published) Draw(inv *Invocation) int {
+	sticky := slices.ContainsFunc(p.Aliases, func(a Alias) bool { return a.Sticky && a.Name == inv.Qualifier })
+	if sticky && inv.Affinity != "" {
+		return drawOf(inv.Affinity)
+	}
+	return inv.Draw()
+}
+
+func drawOf(key string) int {
+	sum := sha256.Sum256([]byte(key))
 	return int(binary.BigEndian.Uint32(sum[:]) % MaxPermille)
 }
 
 // Empty reports whether there is nothing to keep.
 func (p *Published) Empty() bool {
-	return len(p.Versions)+len(p.Aliases) == 0 && p.Controls == Controls{}
+	return len(p.Versions)+len(p.Aliases) == 0 && p.Controls == Controls{} && p.Rollout == nil
 }
 
 // Has reports whether a version is published.

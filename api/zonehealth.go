@@ -94,6 +94,7 @@ type ZoneVersion struct {
 	Wanted  uint64 `json:"wanted"`
 	Version uint64 `json:"version"`
 	// Runs has its last few versions. A zone of 0.7.0 has only the calls and errors at its own gateways in the last hour.
+	// It knows no version for some failures, which are under version 0.
 	Runs []Runs `json:"runs,omitempty"`
 }
 
@@ -112,6 +113,9 @@ type FunctionZones struct {
 	// Version is the function's current one, and Revision that of the catalog at its last change.
 	Version  uint64 `json:"version"`
 	Revision uint64 `json:"revision"`
+	// Rollout is nil unless one is in progress. UnixMs is the present time on the clock of its SinceMs.
+	Rollout *Rollout `json:"rollout,omitempty"`
+	UnixMs  int64    `json:"unix_ms"`
 	// Zones are those where it may run, in order of name.
 	Zones []ZoneVersion `json:"zones"`
 }

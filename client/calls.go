@@ -168,6 +168,8 @@ type Function struct {
 	// WithMaxRunning is only for Deploy: it sets the concurrency limit in the same change, so that the version never runs
 	// without it.
 	WithMaxRunning *int `json:"-"`
+	// WithRollout is only for Deploy: the version then reaches only the first wave. See Client.StepRollout.
+	WithRollout *api.RolloutPlan `json:"-"`
 	// IfVersion is only for Deploy: it fails with api.ErrPrecondition unless this is the function's newest version. 0
 	// means that the function must not exist. Clusters with daemons of 0.5.0 may ignore it.
 	IfVersion *uint64 `json:"-"`
@@ -258,7 +260,8 @@ func (c *Client) deploy(
 		Name *string `json:"name,omitempty"` // hides Function.Name, which the gateway rejects here
 		// Secrets is also sent if it is empty.
 		Secrets map[string]string `json:"secrets,omitzero"`
-	}{Function: body, Secrets: f.Secrets}
+		Rollout *api.RolloutPlan  `json:"rollout,omitempty"`
+	}{Function: body, Secrets: f.Secrets, Rollout: f.WithRollout}
 	h := http.Header{setting.KnownHeader: {strconv.Itoa(setting.Newest())}}
 	if idempotencyKey != "" {
 		h.Set("Idempotency-Key", idempotencyKey)

@@ -53,3 +53,14 @@ func (c *Client) FunctionZones(ctx context.Context, name string) (out api.Functi
 	err = c.get(ctx, "/v1/functions/"+url.PathEscape(name)+"/zones", &out)
 	return out, err
 }
+
+// Rollouts lists the tenant's rollouts in progress, without their zones. FunctionZones has those.
+func (c *Client) Rollouts(ctx context.Context) ([]api.Rollout, error) {
+	return get[[]api.Rollout](ctx, c, "/v1/rollouts")
+}
+
+// StepRollout widens, finishes or aborts a function's rollout. The cluster never does that by itself.
+func (c *Client) StepRollout(ctx context.Context, name string, step api.RolloutStep) error {
+	r := request{method: http.MethodPost, path: functionPath(name, "/rollout"), idempotent: true}
+	return c.sendJSON(ctx, r, step, nil)
+}

@@ -62,3 +62,26 @@ func TestPublishedVersionsKeepTheirCalls(t *testing.T) {
 		t.Errorf("%d functions, want 2: %v", len(b.z.fleet.fns), err)
 	}
 }
+
+func TestAnAbortedRolloutFailsNoCallOfThePublishedVersion(t *testing.T) {
+	b := newBed(t, nil)
+	v1 := *b.z.fleet.fns["t/f"].spec
+	v2 := v1
+	v2.Version = 2
+	live := func(i *api.Invocation) { i.Qualifier, i.Version = "live", 1 }
+	b.node("a", 1, 1)
+	b.step(&Event{Kind: EvFunctions, Functions: []api.Function{v2}, Published: []api.Function{v1}})
+	b.invoke("runs", "f", live)
+	b.invoke("waits", "f", live)
+	b.invoke("plain", "f")
+	b.step(&Event{Kind: EvFunctions, Functions: []api.Function{v1}, Published: []api.Function{v1}})
+	b.done("runs", "a", func(c *wire.Completion) { c.Outcome, c.Code = api.OutcomeRefused, api.CodeOverloaded })
+	if err := b.z.Check(); err != nil {
+		t.Error(err)
+	}
+	for _, id := range []string{"runs", "waits", "plain"} {
+		if c := b.z.calls[id]; c == nil || c.fn != b.z.fleet.fns["t/f"] {
+			t.Errorf("call %s has failed, or has another version", id)
+		}
+	}
+}

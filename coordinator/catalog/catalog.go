@@ -190,6 +190,9 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 	if r := c.checkGone(cmd); r.Code != api.CodeOK {
 		return r
 	}
+	if r := c.checkRollout(cmd); r.Code != api.CodeOK {
+		return r
+	}
 	if cmd.If != nil {
 		if r := c.checkPrecondition(cmd); r.Code != api.CodeOK {
 			return r
@@ -200,6 +203,8 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.putFunction(index, cmd)
 	case DeleteFunction:
 		return c.deleteFunction(index, cmd.Tenant, cmd.Name)
+	case StepRollout:
+		return c.stepRollout(index, cmd)
 	case PutZone:
 		return c.putZone(index, *cmd.Zone)
 	case DeleteZone:

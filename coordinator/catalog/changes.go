@@ -127,7 +127,7 @@ func (c *Catalog) count(e *Entry, by int) {
 		c.live[e.Kind] += by
 	}
 	if e.Kind == FunctionEntry {
-		c.versions += by * len(e.Function.Versions)
+		c.versions += by * len(e.Function.WithCandidate())
 		c.bytes += by * e.Function.size()
 		c.earlierBytes += by * e.Function.earlierBytes()
 		of := e.Function.Tenant

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -75,6 +76,8 @@ const (
 	ResumeSource Kind = 28
 	// SetEagerForwarding copies Controls.EagerForwarding to Tenant/Name.
 	SetEagerForwarding Kind = 29
+	// StepRollout takes Step in the rollout of Tenant/Name.
+	StepRollout Kind = 30
 )
 
 var kinds = [...]string{
@@ -87,6 +90,7 @@ var kinds = [...]string{
 	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule", SetPrivate: "set-private", Restart: "restart",
 	SetAccess: "set-access", ConfirmPurge: "confirm-purge", RetireZone: "retire-zone",
 	PauseSource: "pause-source", ResumeSource: "resume-source", SetEagerForwarding: "set-eager-forwarding",
+	StepRollout: "step-rollout",
 }
 
 func (k Kind) String() string {
@@ -152,6 +156,9 @@ type Command struct {
 	EagerIfNew bool `msgpack:"en,omitempty"`
 	// KeepEarlier makes PutFunction keep the version that it displaces. The leader adds it.
 	KeepEarlier bool `msgpack:"ke,omitempty"`
+	// Plan, unless nil, makes PutFunction start a rollout.
+	Plan *api.RolloutPlan `msgpack:"rp,omitempty"`
+	Step *api.RolloutStep `msgpack:"rs,omitempty"`
 }
 
 func (c Command) String() string {
@@ -165,7 +172,7 @@ func (c Command) String() string {
 			return fmt.Sprintf("%v %s", c.Kind, c.Resource.Key())
 		}
 	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync,
-		PauseSchedule, ResumeSchedule, PauseSource, ResumeSource, SetPrivate, Restart, SetEagerForwarding:
+		PauseSchedule, ResumeSchedule, PauseSource, ResumeSource, SetPrivate, Restart, SetEagerForwarding, StepRollout:
 		return fmt.Sprintf("%v %s/%s", c.Kind, c.Tenant, c.Name)
 	case PutZone:
 		if c.Zone != nil {
@@ -238,6 +245,8 @@ func (c *Command) Validate() error {
 			return errors.Join(c.validateName(), c.Alias.Validate())
 		}
 		return errors.Join(c.validateName(), api.CheckAlias(c.Alias.Name))
+	case StepRollout:
+		return errors.Join(c.validateName(), cmp.Or(c.Step, &api.RolloutStep{}).Validate())
 	case Restart:
 		return c.validateName()
 	case SetMaxRunning, SetAsync, SetPrivate, SetEagerForwarding:
@@ -277,6 +286,9 @@ func (c *Command) validateFunction() error {
 	}
 	if n := functionBytes(c.Function); n > MaxFunctionBytes {
 		return fmt.Errorf("%w: function record of %d bytes: want at most %d", api.ErrTooLarge, n, MaxFunctionBytes)
+	}
+	if c.Plan != nil {
+		return errors.Join(c.Function.Validate(), c.Plan.Validate())
 	}
 	return c.Function.Validate()
 }

@@ -21,6 +21,8 @@ func (c *Command) Version() int {
 		v = EagerVersion
 	case c.Zone != nil && c.Zone.Generation != 0, c.Resource != nil && ResourceVersion(c.Resource) == shopsVersion:
 		v = shopsVersion
+	case c.Kind == StepRollout, c.Plan != nil, c.Step != nil, c.Alias != nil && c.Alias.Sticky:
+		v = RolloutVersion
 	case c.KeepEarlier:
 		v = EarlierVersion
 	case c.isConditionalDeletion(), c.Resource != nil && ResourceVersion(c.Resource) == FleetVersion:
@@ -203,6 +205,9 @@ func (e *Entry) version() int {
 		return 1
 	}
 	v := max(nameVersion(e.Function.Name), controlsVersion(&e.Function.Controls))
+	if e.Function.Rollout != nil || e.Function.hasStickyAlias() {
+		v = max(v, RolloutVersion)
+	}
 	if len(e.Function.Earlier) > 0 {
 		v = max(v, EarlierVersion)
 	}
@@ -213,6 +218,10 @@ func (e *Entry) version() int {
 		v = max(v, versionOf(&e.Function.Versions[i]))
 	}
 	return v
+}
+
+func (f *FunctionVersions) hasStickyAlias() bool {
+	return slices.ContainsFunc(f.Aliases, func(a api.Alias) bool { return a.Sticky })
 }
 
 // ForReader returns the newest version that a scheduler runs rightly if it reads this version of the log; nil if there
@@ -258,6 +267,9 @@ func (e *Entry) SavedFrom() int {
 	controls.Restarts = 0            // only running sandboxes depend on it
 	controls.EagerForwarding = false // every new function has it, and works without it
 	v := controlsVersion(&controls)
+	if e.Function.hasStickyAlias() {
+		v = RolloutVersion
+	}
 	for i := range e.Function.Versions {
 		f := e.Function.Versions[i]
 		f.Named = nil

@@ -32,6 +32,17 @@ func describe(cmd *Command, old *Entry, result Result) api.AuditRecord {
 	switch cmd.Kind {
 	case PutFunction:
 		r.Tenant, r.Name, r.Detail = cmd.Function.Tenant, cmd.Function.Name, describeDeployment(cmd, old.Function)
+		if cmd.Plan != nil {
+			r.Action = "rollout.start"
+			r.Detail = strings.TrimSuffix(describeWave(cmd.Plan, 1)+": "+r.Detail, ": ")
+		}
+	case StepRollout:
+		status := old.Function.Rollout.Status
+		if cmd.Step.Action == api.RolloutWiden {
+			status.Wave++
+		}
+		r.Action = "rollout." + cmd.Step.Action
+		r.Detail = strings.TrimSuffix(describeWave(&status.Plan, status.Wave)+": "+cmd.Step.Reason, ": ")
 	case UnpublishVersion:
 		r.Version = cmd.Target
 	case PutAlias:
@@ -75,6 +86,9 @@ func describeAlias(a *api.Alias) string {
 	}
 	if a.Other != 0 {
 		text += fmt.Sprintf(" with %d.%d %% to version %d", a.OtherPermille/10, a.OtherPermille%10, a.Other)
+	}
+	if a.Sticky {
+		text += ", sticky"
 	}
 	return text
 }

@@ -24,6 +24,8 @@ type FunctionVersions struct {
 	// Aliases are in order of name.
 	Aliases  []api.Alias  `msgpack:"a,omitempty" json:"aliases,omitempty"`
 	Controls api.Controls `msgpack:"c,omitempty" json:"controls,omitzero"`
+	// Rollout is nil unless one is in progress. See rollout.go.
+	Rollout *Rollout `msgpack:"r,omitempty" json:"rollout,omitempty"`
 }
 
 // Current returns the version for new calls, or nil after deletion.
@@ -35,7 +37,7 @@ func (f *FunctionVersions) Current() *api.Function {
 }
 
 func (f *FunctionVersions) size() int {
-	n := 0
+	n := f.Rollout.size()
 	for i := range f.Versions {
 		n += functionBytes(&f.Versions[i])
 	}
@@ -58,11 +60,11 @@ func (c *Catalog) putFunction(index uint64, cmd *Command) Result {
 	if current := old.Current(); current != nil && current.IsModel() != f.IsModel() {
 		return reject(api.CodeExists, "function %s: a model and other code cannot share a name", id.key)
 	}
-	next := old.with(f)
+	next := old.deployed(cmd)
 	if next == old {
 		return Result{Rev: c.entries[id].Rev, Version: old.Last}
 	}
-	if n := c.versions + len(next.Versions) - len(old.Versions); n > MaxVersions {
+	if n := c.versions + len(next.WithCandidate()) - len(old.Versions); n > MaxVersions {
 		return reject(api.CodeOverloaded, "the catalog has %d function versions, which is its limit", MaxVersions)
 	}
 	if cmd.KeepEarlier {
@@ -101,12 +103,12 @@ func (c *Catalog) anyFunction(id string) *FunctionVersions {
 
 // with returns the function with a copy of fn as its next version. For a model that exists it returns f: each zone that
 // finds a model deploys it.
-func (f *FunctionVersions) with(fn *api.Function) *FunctionVersions {
+func (f *FunctionVersions) with(fn *api.Function, version uint64) *FunctionVersions {
 	if fn.IsModel() && f.Current() != nil {
 		return f
 	}
 	added := fn.Clone()
-	added.Version = f.Last + 1
+	added.Version = version
 	next := &FunctionVersions{
 		Tenant: fn.Tenant, Name: fn.Name, Last: added.Version, Published: f.Published, Aliases: f.Aliases,
 		Controls: f.Controls, Earlier: f.Earlier,

@@ -67,6 +67,9 @@ func (f *FunctionVersions) changed(cmd *Command) (*FunctionVersions, Result) {
 
 // publish adds a version to the published ones, if it is still there.
 func (f *FunctionVersions) publish(version uint64) Result {
+	if f.rollsOut(version) {
+		return reject(api.CodeExists, "%v", api.RolloutInProgress(f.Name))
+	}
 	at, published := slices.BinarySearch(f.Published, version)
 	if published {
 		return Result{}
@@ -168,6 +171,9 @@ func (f *FunctionVersions) trim() {
 
 // wellFormed checks what the functions above rely on.
 func (f *FunctionVersions) wellFormed() bool {
+	if r := f.Rollout; r != nil && (f.Current() == nil || r.Status.Wave < 1 || r.Status.Wave > len(r.Status.Plan.Waves)) {
+		return false
+	}
 	if len(f.Versions) > KeepVersions+len(f.Published) || !slices.IsSorted(f.Published) {
 		return false
 	}

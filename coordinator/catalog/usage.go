@@ -33,7 +33,7 @@ func (f *FunctionVersions) usage() Usage {
 	if f.Last == 0 {
 		return Usage{}
 	}
-	return Usage{Functions: min(len(f.Versions), 1), Names: 1, Versions: len(f.Versions), Bytes: f.size()}
+	return Usage{Functions: min(len(f.Versions), 1), Names: 1, Versions: len(f.WithCandidate()), Bytes: f.size()}
 }
 
 // Usage returns what a tenant has. With an empty tenant it returns what all have.
@@ -66,7 +66,7 @@ func (c *Catalog) Growth(cmd *Command) (tenant string, by Usage) {
 	switch cmd.Kind {
 	case PutFunction:
 		old := c.anyFunction(cmd.Function.ID())
-		return cmd.Function.Tenant, old.with(cmd.Function).usage().Minus(old.usage())
+		return cmd.Function.Tenant, old.deployed(cmd).usage().Minus(old.usage())
 	case SetResource:
 		return cmd.Resource.Tenant, c.resourceGrowth(cmd.Resource)
 	case PublishVersion, PutAlias:

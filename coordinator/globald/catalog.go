@@ -252,17 +252,17 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 				ch.Resources = append(ch.Resources, catalog.ReadableResource(*e.Resource, reads))
 			}
 		case catalog.FunctionEntry:
-			newest := e.Function.ForReader(reads)
+			newest, published := e.Function.ForZone(p.Zone, reads)
 			if newest == nil || newest.IsModel() && p.Reads < reads { // older commands would back up a model as code
 				ch.Deleted = append(ch.Deleted, e.Key)
 				continue
 			}
 			ch.Functions = append(ch.Functions, catalog.ReadableFunction(*newest, &e.Function.Controls, reads))
-			if r := catalog.Readable(e.Function.Releases(), reads); !r.Empty() {
+			if !published.Empty() {
 				if ch.Published == nil {
 					ch.Published = map[string]api.Published{}
 				}
-				ch.Published[e.Key] = r
+				ch.Published[e.Key] = published
 			}
 		}
 	}

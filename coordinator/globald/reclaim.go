@@ -43,7 +43,7 @@ func (s *catalogService) noteCode(cmd *catalog.Command) {
 	var versions []api.Function
 	_ = s.self.raft.ReadStale(func(c *catalog.Catalog) { // the command then fails, too
 		if f, a := c.Function(tenant, name), c.Account(tenant); f != nil && a != nil && a.Limits.StoredBytes > 0 {
-			versions = f.History()
+			versions = slices.Concat(f.Earlier, f.WithCandidate())
 		}
 	})
 	s.noteVersions(tenant, versions)

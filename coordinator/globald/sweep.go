@@ -132,8 +132,8 @@ func addEarlierArtifacts(c *catalog.Catalog, keys map[string]bool) {
 // addArtifacts adds those of a tenant, or with "" of all.
 func addArtifacts(c *catalog.Catalog, tenant string, keys map[string]bool) {
 	for _, f := range c.Functions(tenant) {
-		for i := range f.Versions {
-			for _, digest := range f.Versions[i].Artifacts() {
+		for _, v := range f.WithCandidate() {
+			for _, digest := range v.Artifacts() {
 				keys[objectstore.ArtifactKey(f.Tenant, digest)] = true
 			}
 		}

@@ -68,6 +68,10 @@ func (d *Daemon) functionZones(ctx context.Context, q *wire.Query) *wire.QueryRe
 		return wire.NewQueryReply(q, nil, cmp.Or(err, fmt.Errorf("%w: no function %q", api.ErrNotFound, name)))
 	}
 	found.Version = f.Current().Version
+	found.UnixMs = time.Now().UnixMilli()
+	if f.Rollout != nil {
+		found.Rollout = &f.Rollout.Status
+	}
 	found.Zones = []api.ZoneVersion{}
 	for i := range zones {
 		z, place := &zones[i], places.Of(&zones[i].Digest)
@@ -77,6 +81,9 @@ func (d *Daemon) functionZones(ctx context.Context, q *wire.Query) *wire.QueryRe
 		v := api.ZoneVersion{
 			Zone: z.Name, Place: cmp.Or(z.Place(), z.Name), Edge: z.JoinedSite != "" || !place.Trusted(), Online: !z.Stale,
 			Wanted: found.Version,
+		}
+		if r := found.Rollout; r != nil && r.Covers(z.Name) {
+			v.Wanted = r.Candidate
 		}
 		if z.Has(found.Revision) {
 			v.Version = v.Wanted

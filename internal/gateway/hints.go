@@ -36,12 +36,12 @@ func inputsOf(h http.Header) (keys []string, hints s3hint.List, err error) {
 }
 
 // addHints names the objects that a call will probably read, if the version that it runs has an S3 store. Call it when
-// the idempotency key is final, since that chooses between the two versions of an alias.
+// the idempotency and affinity keys are final, since they choose between the two versions of an alias.
 func (s *Calls) addHints(inv *api.Invocation, newest *api.Function, h http.Header, query string, body []byte) {
 	store := newest.S3
 	if inv.Qualifier != "" {
 		published := s.finder.Published(inv.FunctionID())
-		called, _ := versionOf(newest, &published, inv.Qualifier, inv.Draw()) // the zone rejects an unknown version
+		called, _ := versionOf(newest, &published, inv.Qualifier, published.Draw(inv)) // the zone rejects an unknown version
 		store = called.S3
 	}
 	if store == "" {

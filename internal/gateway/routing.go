@@ -21,7 +21,8 @@ func (u *functionURLs) checkRoutes(r *http.Request, v *urlRequest) (err error) {
 func (u *functionURLs) chooseEvent(r *http.Request, v *urlRequest, inv *api.Invocation) (err error) {
 	f := &v.fn
 	if v.qualifier != "" {
-		f = u.finder.drawn(f, v.qualifier, inv.Draw())
+		published := u.finder.Published(f.ID())
+		f = u.finder.drawn(f, v.qualifier, published.Draw(inv))
 		v.route, err = httpevent.Match(f.Routes, r.Method, v.path)
 	}
 	v.rest = f.EventFormat == api.EventFormat1

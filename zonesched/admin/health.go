@@ -71,10 +71,15 @@ func (c *Client) runsOfOldZone(
 	if err != nil {
 		return reply, err
 	}
-	for i := range tallies.Functions {
-		for _, v := range tallies.Functions[i].Versions {
+	for _, f := range tallies.Functions {
+		unversioned := api.Runs{Calls: f.Tally.Calls, Errors: f.Tally.Failed}
+		for _, v := range f.Versions {
 			reply.Runs = append(reply.Runs, api.Runs{Version: v.Version, Calls: v.Calls, Errors: v.Errors})
+			unversioned.Calls -= min(v.Calls, unversioned.Calls)
+			unversioned.Errors -= min(v.Errors, unversioned.Errors)
 		}
+		unversioned.Calls = min(unversioned.Calls, unversioned.Errors) // throttled calls prove nothing
+		reply.Runs = append(reply.Runs, unversioned)
 	}
 	if _, err := ask(ctx, c, z.Zone, QueryRevision, revision); err == nil {
 		reply.Version = z.Wanted

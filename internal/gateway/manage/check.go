@@ -56,6 +56,7 @@ type startCheck struct {
 	f      api.Function
 	mode   checkMode
 	sites  []string // f.Sites within the limit of its tenant
+	wave   []string // unless nil, the only zones that may start the version
 	atHome bool     // see admin.StageRequest
 
 	mu    sync.Mutex
@@ -85,17 +86,7 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 	}
 	limited, cancel := context.WithTimeout(ctx, zoneview.StageTimeout)
 	defer cancel()
-	zones := []string{c.zones.own}
-	if c.f.MinWarm == 0 {
-		err = c.stageNearby(limited)
-		if c.views[c.zones.own].State != zoneview.StageStarting {
-			zones = nil
-		}
-	}
-	if err == nil && !c.started() {
-		zones = append(zones, c.zones.admin.Hosting(c.otherZones(limited), c.f.Tenant)...)
-		err = c.stageIn(limited, zones, c.started)
-	}
+	err = c.stage(limited)
 	switch {
 	case err != nil:
 		return "", err
@@ -111,6 +102,24 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 			api.ErrDeadline, c.f.Name, zoneview.StageTimeout, c.unfinished(func(string) bool { return true }))
 	}
 	return c.whySkipped(), nil
+}
+
+func (c *startCheck) stage(ctx context.Context) error {
+	if c.wave != nil {
+		zones := c.zones.admin.Hosting(append(c.otherZones(ctx), c.zones.own), c.f.Tenant)
+		return c.stageIn(ctx, fanout.Only(zones...).Among(c.wave).Names, c.started)
+	}
+	zones := []string{c.zones.own}
+	if c.f.MinWarm == 0 {
+		if err := c.stageNearby(ctx); err != nil || c.started() {
+			return err
+		}
+		if c.views[c.zones.own].State != zoneview.StageStarting {
+			zones = nil
+		}
+	}
+	zones = append(zones, c.zones.admin.Hosting(c.otherZones(ctx), c.f.Tenant)...)
+	return c.stageIn(ctx, zones, c.started)
 }
 
 // stageNearby stages the version where this zone's calls will run: here, or in the function's home zone. If the home
@@ -253,7 +262,10 @@ func (c *startCheck) unfinished(named func(zone string) bool) string {
 // whySkipped returns the reason of this zone, or that of the first one to which the function is pinned.
 func (c *startCheck) whySkipped() string {
 	asked := slices.Concat([]string{c.zones.own}, slices.Sorted(maps.Keys(c.views)))
-	zones := fanout.Only(asked...).Among(c.sites).Names
+	zones := fanout.Only(asked...).Among(c.sites).Among(c.wave).Names
+	if len(zones) == 0 && c.wave != nil {
+		return "no zone of the first wave is online"
+	}
 	if len(zones) == 0 {
 		return "no zone matches " + strings.Join(c.sites, " or ")
 	}

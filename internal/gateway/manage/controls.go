@@ -12,11 +12,14 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
-// Controller changes controls of functions. Its methods return when Catalog has the change, some with its
-// revision.
+// Controller changes controls and rollouts of functions. Its methods return when Catalog has the change, some with
+// its revision.
 type Controller interface {
 	SetPrivate(ctx context.Context, tenant, name string, private bool, requestID string) (uint64, error)
 	SetEagerForwarding(ctx context.Context, tenant, name string, eager bool, requestID string) error
+	StartRollout(ctx context.Context, fn api.Function, plan *api.RolloutPlan, p *api.Precondition,
+		requestID string) (version uint64, _ error)
+	StepRollout(ctx context.Context, tenant, name string, step api.RolloutStep) error
 	Restart(ctx context.Context, tenant, name, requestID string) (uint64, error)
 }
 

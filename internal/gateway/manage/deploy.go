@@ -38,6 +38,8 @@ type deployment struct {
 	OwnerTags map[string]string `json:"owner_tags,omitempty"`
 	// Secrets replaces that of Extras, to tell an empty object from a missing one.
 	Secrets map[string]string `json:"secrets,omitzero"`
+	// Rollout is only in requests. It is no query parameter, since a gateway of 0.7.0 would ignore that.
+	Rollout *api.RolloutPlan `json:"rollout,omitempty"`
 }
 
 // functionView is a function as callers see it.
@@ -133,6 +135,7 @@ type putRequest struct {
 	keep   bool
 	check  checkMode
 	limit  *int
+	plan   *api.RolloutPlan
 	known  int  // log version of the newest settings that the sender knows
 	stated bool // it has said so itself
 }
@@ -157,6 +160,10 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	if before.IsModel() {
 		return nil, gateway.RejectModel(&before)
 	}
+	// This saves a start check. But a request with an idempotency key may be a retry of the rollout's own start.
+	if s.finder.Published(before.ID()).Rollout != nil && !r.keyed {
+		return nil, api.RolloutInProgress(before.Name)
+	}
 	precondition, err := r.precondition(before.Version, r.keep || r.known < setting.Newest())
 	if err != nil {
 		return nil, err
@@ -164,6 +171,9 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	keep := r.keep && exists
 	d, unknown := r.base(&before, keep)
 	if err := r.decode(&d); err != nil {
+		return nil, err
+	}
+	if err := r.setPlan(d.Rollout); err != nil {
 		return nil, err
 	}
 	if err := checkKnowsSecrets(&d, &before, keep); err != nil {
@@ -256,11 +266,14 @@ type deployed struct {
 func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) (out deployed, err error) {
 	placed := s.limits.Placed(f)
 	ctx, check, skipped := r.Context(), newStartCheck(s.zones, f, placed.Sites, r.check), ""
+	check.wave = firstZones(r.plan)
 	if r.check.on {
 		skipped, err = check.run(ctx)
 		out.Checked = new(skipped == "")
 	}
-	if err == nil {
+	if err == nil && r.plan != nil {
+		out.Version, err = s.controller.StartRollout(ctx, *f, r.plan, p, r.id)
+	} else if err == nil {
 		out.Version, err = s.deployer.DeployIf(ctx, *f, r.limit, p, r.id)
 	}
 	if err != nil {

@@ -54,6 +54,8 @@ func (m *API) functionRoutes() {
 	m.tenant(change, "DELETE /v1/functions/{name}/private", m.ok(m.Functions.setPrivate))
 	m.tenant(change, "PUT /v1/functions/{name}/eager-forwarding", m.noContent(m.Functions.setEagerForwarding))
 	m.tenant(change, "DELETE /v1/functions/{name}/eager-forwarding", m.noContent(m.Functions.setEagerForwarding))
+	m.tenant(catalogCopy, "GET /v1/rollouts", m.ok(m.Functions.rollouts))
+	m.tenant(change, "POST /v1/functions/{name}/rollout", m.noContent(m.Functions.stepRollout))
 	m.tenant(change, "POST /v1/functions/{name}/restart", m.ok(m.Functions.restart))
 	m.tenant(allZones, "GET /v1/applications/{name}/remote-records", m.ok(m.remoteRecords))
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,7 +55,12 @@ const sourceUser = "source/"
 func (s *secrets) users(tenant string) map[string][]string {
 	users := map[string][]string{}
 	for _, f := range s.finder.Functions(tenant) {
-		for _, name := range f.SecretNames() {
+		names := f.SecretNames()
+		if r := s.finder.Published(f.ID()).Rollout; r != nil { // the zone has only one of its two versions
+			names = slices.Concat(r.Secrets, r.Stable.SecretNames())
+			slices.Sort(names)
+		}
+		for _, name := range slices.Compact(names) {
 			users[name] = append(users[name], f.Name)
 		}
 		for _, v := range s.finder.Published(f.ID()).Versions {

@@ -63,6 +63,20 @@ func (d Deployer) DeployIf(ctx context.Context, fn api.Function, limit *int, p *
 	return r.Version, cached()
 }
 
+// StartRollout is DeployIf for the zones of the plan's first wave. This zone may not be among them.
+func (d Deployer) StartRollout(ctx context.Context, fn api.Function, plan *api.RolloutPlan, p *api.Precondition,
+	requestID string) (uint64, error) {
+	return d.change(ctx, catalog.Command{
+		Kind: catalog.PutFunction, RequestID: requestID, Function: &fn, If: p, Plan: plan,
+	})
+}
+
+// StepRollout widens, finishes or aborts a rollout.
+func (d Deployer) StepRollout(ctx context.Context, tenant, name string, step api.RolloutStep) error {
+	_, err := d.change(ctx, catalog.Command{Kind: catalog.StepRollout, Tenant: tenant, Name: name, Step: &step})
+	return err
+}
+
 // Delete removes a function. Running calls complete normally.
 func (d Deployer) Delete(ctx context.Context, tenant, name, requestID string) error {
 	return d.DeleteIf(ctx, tenant, name, nil, requestID)

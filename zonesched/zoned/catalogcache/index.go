@@ -65,7 +65,7 @@ func (x *Index) Resolve(inv *api.Invocation) (*api.Invocation, error) {
 		return nil, fmt.Errorf("%w: no function %q", api.ErrNotFound, inv.Function)
 	}
 	published := x.Published(inv.FunctionID())
-	version, ok := published.Choose(inv.Qualifier, inv.Draw())
+	version, ok := published.Choose(inv.Qualifier, published.Draw(inv))
 	if !ok {
 		return nil, fmt.Errorf("%w: function %s has no published version or alias %q", api.ErrNotFound,
 			inv.Function, inv.Qualifier)
@@ -152,12 +152,15 @@ func (x *Index) snapshot() snapshot {
 	return s
 }
 
-// allVersions yields functions, and then the published versions in any order.
+// allVersions yields functions, and then the published versions and the stable ones of rollouts in any order.
 func allVersions(functions []api.Function, published map[string]api.Published) iter.Seq[*api.Function] {
 	return func(yield func(*api.Function) bool) {
 		lists := [][]api.Function{functions}
 		for _, p := range published {
 			lists = append(lists, p.Versions)
+			if p.Rollout != nil {
+				lists = append(lists, []api.Function{p.Rollout.Stable})
+			}
 		}
 		for _, list := range lists {
 			for i := range list {

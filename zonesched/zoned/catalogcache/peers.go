@@ -143,7 +143,7 @@ func (c *Cache) loadFromPeer(ctx context.Context) bool {
 		s.Policy = *c.settings.Load()
 		s.Functions = slices.DeleteFunc(s.Functions, func(other api.Function) bool {
 			own, ok := c.Function(other.ID())
-			return ok && own.Version >= other.Version
+			return ok && rank(&own, c.Published(own.ID())) >= rank(&other, s.Published[other.ID()])
 		})
 		s.Resources = slices.DeleteFunc(s.Resources, func(other api.Resource) bool {
 			own, ok := c.Resource(other.Kind, other.Tenant, other.Name)
@@ -154,6 +154,15 @@ func (c *Cache) loadFromPeer(ctx context.Context) bool {
 	c.file.markDirty()
 	c.deps.Log.Info("catalog loaded from another scheduler", "functions", len(s.Functions))
 	return true
+}
+
+// rank orders two copies of a function by version. A candidate ranks just below its stable version, since its rollout
+// may have been aborted.
+func rank(f *api.Function, p api.Published) uint64 {
+	if r := p.Rollout; r != nil && f.Version == r.Status.Candidate {
+		return 2*r.Stable.Version - 1
+	}
+	return 2 * f.Version
 }
 
 func (c *Cache) requestPage(ctx context.Context, after string) (*wire.CatalogChanges, error) {

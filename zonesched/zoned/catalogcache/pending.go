@@ -67,7 +67,7 @@ func (c *Cache) FirstCopies() int {
 // artifactsOf returns the sizes of the artifacts of a function and its published versions, by key.
 func artifactsOf(f *api.Function, p api.Published) map[string]int64 {
 	sizes := map[string]int64{}
-	for _, v := range append([]api.Function{*f}, p.Versions...) {
+	for v := range allVersions([]api.Function{*f}, map[string]api.Published{f.ID(): p}) {
 		if v.IsModel() {
 			continue
 		}
@@ -198,7 +198,7 @@ func (p *pendingChange) has(f *api.Function) bool {
 // usable returns what is published, without the versions that are not at the site. An alias of such a version keeps the
 // meaning that it has in current.
 func (p *pendingChange) usable(current api.Published) api.Published {
-	out := api.Published{Controls: p.published.Controls}
+	out := api.Published{Controls: p.published.Controls, Rollout: p.published.Rollout}
 	var absent []uint64
 	for _, v := range p.published.Versions {
 		if p.has(&v) {
