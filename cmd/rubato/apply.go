@@ -20,6 +20,7 @@ import (
 func newApply(g *globals) *cobra.Command {
 	var o planFlags
 	var source deploy.Source
+	var staging deploy.Staging
 	var prune, schema bool
 	cmd := &cobra.Command{
 		Use: "apply [-f FILE]", Short: "Make functions, schedules and sources match a file", Args: cobra.NoArgs,
@@ -44,7 +45,8 @@ deploy", and path is its code. Paths are relative to the file.
       function: charge
 
 A top-level "variables" block declares names with their defaults, and ${NAME} in a value stands for one. A name
-without a default is required. --var and --var-file set them.
+without a default is required. --var and --var-file set them. A top-level "rollout" block can have the keys
+waves, bake and ignore-zone, which are the defaults of those flags.
 
 The command validates the file, prints its plan and, on a terminal, asks for confirmation. Settings that the
 file does not name are reset to their defaults. Nothing is deleted without --prune. After a failure, run it
@@ -57,6 +59,7 @@ again to complete the plan. "rubato rollback --app APP" undoes it. --timeout app
 			}
 			source.Default = !cmd.Flags().Changed("file")
 			return o.run(cmd, g, func(a *deploy.Applier) (*manifest.Plan, error) {
+				a.Staging = staging
 				return a.Apply(cmd.Context(), source, prune)
 			})
 		},
@@ -68,6 +71,7 @@ again to complete the plan. "rubato rollback --app APP" undoes it. --timeout app
 	fl.BoolVarP(&o.yes, "yes", "y", false, "do not ask for confirmation")
 	fl.BoolVar(&schema, "schema", false, "print the file's JSON Schema, for editors")
 	addApplicationFlags(cmd, &source, &prune, "repeatable; -: standard input")
+	addWaveFlags(cmd, &staging)
 	addNoCheck(cmd, &o.noCheck)
 	return cmd
 }

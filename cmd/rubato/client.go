@@ -73,7 +73,8 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 	root.AddCommand(newDev(getenv))             // finds its gateway itself
 	g := &globals{getenv: getenv}
 	cmds := []*cobra.Command{
-		newDeploy(g), newApply(g), newRollback(g), newVersions(g), newPublish(g), newAlias(g), newLimit(g),
+		newDeploy(g), newApply(g), newRollout(g), newRollback(g),
+		newVersions(g), newPublish(g), newAlias(g), newLimit(g),
 		newFunctions(g), newDelete(g), newInvoke(g), newResult(g), newCancel(g), newRestart(g), newPrivate(g),
 		newPut(g), newGet(g), newObjects(g), newRemove(g), newNodes(g), newZones(g), newTenants(g), newModel(g),
 		newLLM(g), newExplain(g), newTail(g), newRecord(g), newLogs(g), newPrewarm(g), newPolicy(g), newFlush(g),

@@ -20,6 +20,7 @@ import (
 
 func newDeploy(g *globals) *cobra.Command {
 	patch := &setting.Patch{}
+	var staging deploy.Staging
 	cmd := &cobra.Command{
 		Use: "deploy NAME [PATH]", Short: "Deploy a new function or version",
 		Args: func(cmd *cobra.Command, a []string) error { return deployArgs(cmd, a, patch) },
@@ -37,11 +38,12 @@ dropped. With --reset, nothing is inherited.
 
 An update of an existing function, and any web server, is first started on a node and receives no calls until
 it is ready. If it fails to start, or no node can run it, the deployment fails and the previous version keeps
-serving.
+serving. With --waves, the version then reaches a few sites at a time: see "rubato rollout".
 
 With --example, deploy a built-in function. NAME is then optional, and PATH is omitted.`,
 		Example: "  rubato deploy --example wordcount\n" +
 			"  rubato deploy hello ./hello --memory 256 --deadline 2s\n" +
+			"  rubato deploy till . --waves shop1,10%,eu,100% --bake 10m\n" +
 			"  rubato deploy api ./api --install\n" +
 			"  rubato deploy shop ./server --web\n" +
 			"  rubato deploy blog ./blog --command \"node server.js\"\n" +
@@ -64,7 +66,11 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 			}
 			a = append(a, "", "")
 			patch.Path = a[1]
+			d.Staging = staging
 			f, err := d.Function(cmd.Context(), a[0], patch)
+			if d.Rollout != nil {
+				return showOutcome(cmd, g, d.Rollout, err)
+			}
 			if err != nil {
 				return err
 			}
@@ -72,6 +78,7 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 		},
 	}
 	addSettingFlags(cmd, patch.Parse, setting.All, manifest.Path)
+	addWaveFlags(cmd, &staging)
 	complete(cmd, "example", exampleNames()...)
 	return cmd
 }

@@ -185,7 +185,7 @@ var groups = []struct {
 	{"Set up and maintain a cluster", []string{"init", "site", "doctor", "revoke", "backup", "restore"}},
 	{"Deploy and call functions", []string{
 		"dev", "apply", "functions", "result", "cancel", "prewarm", "limit",
-		"restart", "private", "versions", "publish", "alias", "rollback", "delete", "import",
+		"restart", "private", "versions", "publish", "alias", "rollout", "rollback", "delete", "import",
 	}},
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
 	{"Consume MQTT, Kafka and NATS", []string{"source"}},

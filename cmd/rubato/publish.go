@@ -120,7 +120,7 @@ while it is among the last three.`,
 }
 
 func newAlias(g *globals) *cobra.Command {
-	remove := false
+	var remove, sticky bool
 	cmd := &cobra.Command{
 		Use: "alias NAME [ALIAS VERSION [VERSION=PERCENT]]", Short: "Point an alias at a version, or split traffic " +
 			"between two",
@@ -149,6 +149,7 @@ With only NAME, list the function's aliases.`,
 				if alias, err = parseAlias(a[1], a[2:]); err != nil {
 					return err
 				}
+				alias.Sticky = sticky
 			}
 			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 				if alias != nil {
@@ -165,6 +166,7 @@ With only NAME, list the function's aliases.`,
 			})
 		},
 	}
+	cmd.Flags().BoolVar(&sticky, "sticky", false, "split by affinity key, so that each visitor stays on one version")
 	cmd.Flags().BoolVar(&remove, "delete", false, "delete the alias; its versions stay published")
 	return cmd
 }
@@ -200,6 +202,9 @@ func showAliases(cmd *cobra.Command, g *globals, name string, all []api.Alias) e
 			second := "-"
 			if a.Other != 0 {
 				second = fmt.Sprintf("%d (%g %% of the calls)", a.Other, float64(a.OtherPermille)/10)
+			}
+			if a.Other != 0 && a.Sticky {
+				second += ", sticky"
 			}
 			version := latest
 			if a.Version != 0 {

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/cli/deploy"
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
@@ -24,6 +26,8 @@ With --app, restore the application's functions, limits, schedules and sources a
 no files. It prints its plan and, on a terminal, asks for confirmation. If something cannot be restored, it says
 why and changes nothing. A second rollback has the same target as the first: to go forward, apply again.
 
+During a rollout in waves, both forms abort the rollout instead, and deploy nothing.
+
 Running calls complete on the version they started with. As with deploy, a version is started on a node before
 it receives calls, but a rollback fails only if the version starts in no zone. It names the zones that are offline.`,
 		Example: "  rubato rollback wordcount\n  rubato rollback wordcount --to 12\n" +
@@ -32,8 +36,19 @@ it receives calls, but a rollback fails only if the version starts in no zone. I
 			if to == 0 && cmd.Flags().Changed("to") {
 				return usage("--to 0: want the number of a version")
 			}
-			if len(args) > 0 {
-				return rollbackFunction(cmd, g, args[0], to, o.noCheck)
+			d, err := g.deployer(cmd)
+			if err != nil {
+				return err
+			}
+			switch err := d.FindRollout(cmd.Context(), cmp.Or(args...), app); {
+			case err != nil:
+				return err
+			case d.Rollout != nil && (to != 0 || o.dryRun):
+				return api.RolloutInProgress(d.Rollout.Rollouts[0].Function)
+			case d.Rollout != nil:
+				return abortRollout(cmd, g, d.Rollout)
+			case len(args) > 0:
+				return rollbackFunction(cmd, g, d, args[0], to, o.noCheck)
 			}
 			return o.run(cmd, g, func(a *deploy.Applier) (*manifest.Plan, error) {
 				return a.Rollback(cmd.Context(), app, partial)
@@ -69,11 +84,7 @@ func rollbackArgs(cmd *cobra.Command, args []string) error {
 	return cobra.ExactArgs(1)(cmd, args)
 }
 
-func rollbackFunction(cmd *cobra.Command, g *globals, name string, to uint64, noCheck bool) error {
-	d, err := g.deployer(cmd)
-	if err != nil {
-		return err
-	}
+func rollbackFunction(cmd *cobra.Command, g *globals, d *deploy.Deployer, name string, to uint64, noCheck bool) error {
 	var versions []client.Function
 	if err := g.within(cmd, func(ctx context.Context) (err error) {
 		versions, err = versionsOf(ctx, d.Client, name)

@@ -797,6 +797,7 @@ paths:
             Invalid settings; or no node in its zones can run the function; or a zip or the layers exceed
             their limits; or the WASM module cannot run with `memory_mb`.
         '401': {$ref: '#/components/responses/Unauthorized'}
+        '409': {$ref: '#/components/responses/Error', description: A rollout of the function is in progress.}
         '412': {$ref: '#/components/responses/Error', description: The function has another version.}
         '429': {$ref: '#/components/responses/Error', description: A limit on versions or names is reached.}
         '502':
@@ -1373,6 +1374,34 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/FunctionZones'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/functions/{name}/rollout:
+    post:
+      operationId: stepRollout
+      tags: [Functions]
+      summary: Widen, finish or abort a rollout
+      description: A deployment with `rollout` starts it. A step that was already taken changes nothing.
+      parameters:
+        - $ref: '#/components/parameters/Name'
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/RolloutStep'}}}}
+      responses:
+        '204': {description: The change is stored.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        '412': {$ref: '#/components/responses/Error', description: 'The rollout is over, or at another wave.'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/rollouts:
+    get:
+      operationId: listRollouts
+      tags: [Functions]
+      summary: List the rollouts in progress
+      responses:
+        '200':
+          description: The tenant's rollouts, without their waves. `getFunctionZones` has those.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/RolloutStatus'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/functions/{name}/routes:
@@ -2925,6 +2954,7 @@ components:
       type: object
       properties:
         runtime: {type: string, enum: [process, wasm, model], description: Only schedulers deploy models.}
+        rollout: {$ref: '#/components/schemas/RolloutPlan'}
         artifact:
           type: string
           pattern: '^([0-9a-f]{64})?$'
@@ -3306,12 +3336,47 @@ components:
         other: {type: integer, format: int64, description: The second version.}
         other_permille: {type: integer, description: How many of 1000 calls run `other`.}
         description: {type: string}
+        sticky: {type: boolean, description: Calls with one affinity key run the same version.}
+    RolloutPlan:
+      description: In a deployment, this gives the version only to the zones of the first wave.
+      type: object
+      properties:
+        waves:
+          type: array
+          items:
+            type: object
+            properties:
+              name: {type: string}
+              zones: {type: array, items: {type: string}, description: 'Absent in the last wave, which has the rest.'}
+        bake_ms: {type: integer, format: int64, description: How long a client should watch each wave.}
+        ignored: {type: array, items: {type: string}, description: Zones that a client should not judge.}
+        app: {type: string, description: The application whose rollouts move together.}
+    RolloutStatus:
+      description: A rollout in progress.
+      type: object
+      properties:
+        function: {type: string}
+        candidate: {type: integer, format: int64, description: The new version.}
+        wave: {type: integer, description: 'The current wave, from 1.'}
+        since_ms: {type: integer, format: int64, description: Unix time at which that wave began.}
+        plan: {$ref: '#/components/schemas/RolloutPlan'}
+    RolloutStep:
+      description: A change of a rollout.
+      type: object
+      required: [action, candidate]
+      properties:
+        action: {type: string, enum: [widen, finish, abort]}
+        candidate: {type: integer, format: int64}
+        wave: {type: integer, description: The wave that `widen` begins.}
+        reason: {type: string, description: For the audit log.}
     FunctionZones:
       description: Which version of a function runs where.
       type: object
       properties:
         version: {type: integer, format: int64, description: The current version.}
         revision: {type: integer, format: int64}
+        rollout: {$ref: '#/components/schemas/RolloutStatus'}
+        unix_ms: {type: integer, format: int64, description: The coordinator's clock.}
         zones:
           type: array
           items:
@@ -4998,6 +5063,7 @@ components:
           description: Damaged data and differing replicas of the embedded NATS servers, by machine.
         coordinators: {type: [array, 'null'], items: {$ref: '#/components/schemas/CoordinatorHealth'}}
         zones: {type: [array, 'null'], items: {$ref: '#/components/schemas/ZoneStatus'}}
+        stalled_rollouts: {type: array, items: {type: string}, description: Functions whose rollout does not move.}
         unlinked:
           type: array
           items: {$ref: '#/components/schemas/ZoneStatus'}

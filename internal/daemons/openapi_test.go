@@ -276,6 +276,15 @@ func (c *specClient) secrets() {
 	c.do(200, "listSecrets", "", "")
 	c.do(409, "deleteSecret", "db", "")
 	c.do(200, "deployFunction", "orders?keep=true", `{"secrets": {"PASSWORD": ""}}`)
+	c.do(200, "deployFunction", "orders?keep=true",
+		`{"secrets": {"PASSWORD": "db"}, "rollout": {"waves": [{"zones": ["elsewhere"]}, {}]}}`)
+	c.do(409, "deleteSecret", "db", "")
+	c.do(409, "deployFunction", "orders?keep=true", `{}`)
+	c.do(200, "getFunctionZones", "orders", "")
+	_, rollouts := c.do(200, "listRollouts", "", "")
+	candidate := regexp.MustCompile(`"candidate":\d+`).FindString(rollouts)
+	c.do(412, "stepRollout", "orders", `{"action": "finish", `+candidate+"}")
+	c.do(204, "stepRollout", "orders", `{"action": "abort", `+candidate+"}")
 	c.do(204, "deleteSecret", "db", "")
 	c.do(404, "deleteSecret", "db", "")
 }

@@ -38,7 +38,9 @@ func (z *Zone) report(ctx context.Context) any {
 	r.Leader, _, _ = z.Daemon.Leader()
 	var versions []api.Function
 	for _, f := range z.Daemon.Catalog.Functions("") {
-		versions = append(versions, report.Callable(&f, z.Daemon.Catalog.Published(f.ID()))...)
+		published := z.Daemon.Catalog.Published(f.ID())
+		versions = append(versions, report.Callable(&f, published)...)
+		r.AddRollout(time.Now(), f.ID(), published.Rollout)
 	}
 	r.AddUnisolated(versions)
 	r.Pending = z.Daemon.Catalog.Pending()

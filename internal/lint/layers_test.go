@@ -38,7 +38,7 @@ var layers = []struct {
 	{layerCommands, []string{"cmd/*"}},
 	{layerLaboratory, []string{"cli/lab", "bench/*", "sim/experiments", "sim/disasters", "sim/ablation"}},
 	{layerShells, []string{"cli/build", "cli/compile", "cli/manifest"}},
-	{layerAdapters, []string{"cli/foreign", "cli/input", "cli/install", "cli/watch"}},
+	{layerAdapters, []string{"cli/foreign", "cli/input", "cli/install", "cli/rollout", "cli/watch"}},
 	{layerSystems, []string{"daemons", "daemons/allinone", "daemons/report", "cli/*", "bench", "sim/scenario"}},
 	{layerShells, []string{
 		"zonesched/zoned", "zonesched/zoned/*", "coordinator/globald", "nodeagent/noded", "sim", "messaging/nearbus",

@@ -79,6 +79,11 @@ func TestIntegrationRegionsAsDocumented(t *testing.T) {
 	trySites(t, "regions.md", "--regions 3")
 }
 
+func TestIntegrationRolloutsAsDocumented(t *testing.T) {
+	t.Parallel()
+	trySites(t, "rollouts.md", "--regions 2")
+}
+
 func TestIntegrationScaleAsDocumented(t *testing.T) {
 	t.Parallel()
 	trySites(t, "scale.md", "--zones 4 --zone-region eu", "lay-out-30,000-nodes-1")

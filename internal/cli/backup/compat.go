@@ -19,7 +19,7 @@ func (c *savedCatalog) version() int {
 		log = max(log, (&catalog.Entry{Resource: &r}).SavedFrom())
 	}
 	for _, f := range c.Functions {
-		saved := &catalog.FunctionVersions{Versions: f.Versions, Controls: f.Controls}
+		saved := &catalog.FunctionVersions{Versions: f.Versions, Aliases: f.Aliases, Controls: f.Controls}
 		log = max(log, (&catalog.Entry{Function: saved}).SavedFrom())
 	}
 	return log - logBeforeArchives

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,9 +25,10 @@ type Applier struct {
 	// Confirm asks the user about a plan that changes something. Its error stops the run.
 	Confirm func() error
 
-	packages map[string]*Package // by function; none in a rollback
-	state    *manifest.State     // of the last plan
-	restored *manifest.State     // the target of a rollback, or nil
+	packages map[string]*Package         // by function; none in a rollback
+	state    *manifest.State             // of the last plan
+	restored *manifest.State             // the target of a rollback, or nil
+	waves    map[string]*api.RolloutPlan // by function; nil if the plan has no rollout
 }
 
 // Apply makes the tenant match an application. It returns the last plan with what is done, or nil if there was none.
@@ -44,15 +46,22 @@ func (a *Applier) Apply(ctx context.Context, s Source, prune bool) (*manifest.Pl
 	if err != nil {
 		return nil, err
 	}
+	a.Staging.inherit(&file.Rollout)
 	return a.converge(func() (plan *manifest.Plan, err error) {
 		plan, a.state, err = a.Plan(ctx, file, prune)
-		return plan, err
+		if err != nil {
+			return nil, err
+		}
+		return plan, cmp.Or(a.Staging.Check(), a.stage(ctx, plan))
 	}, func(plan *manifest.Plan) error {
 		if a.printNotes(plan); a.DryRun {
 			return nil
 		}
 		if err := a.confirm(plan); err != nil {
 			return err
+		}
+		if a.waves != nil {
+			return a.rollOut(ctx, plan)
 		}
 		return a.recorded(ctx, plan, func() error { return a.carryOut(ctx, plan) })
 	})
@@ -122,6 +131,7 @@ func (a *Applier) deploy(ctx context.Context, c *manifest.Change) error {
 	if f.IfVersion = new(a.state.Functions[c.Name].Version); p == nil { // a rollback: the cluster has the code
 		p = &Package{}
 	}
+	f.WithRollout = a.waves[c.Name]
 	check := checkFor(&f, c.Action != manifest.Create, a.NoCheck || p.NoCheck)
 	if a.restored != nil {
 		check = check.forRollback()

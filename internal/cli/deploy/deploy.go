@@ -5,6 +5,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/cli/build"
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
+	"github.com/rubato-faas/rubato/internal/cli/rollout"
 	"github.com/rubato-faas/rubato/internal/setting"
 )
 
@@ -34,11 +36,14 @@ type Deployer struct {
 	HasToken bool
 	// Example finds a built-in example.
 	Example func(name string) (build.Example, error)
+	Staging Staging
+	// Rollout is the one that the command has started or found, or nil.
+	Rollout *rollout.Group
 }
 
 // Function deploys a patch on top of the function's newest version, and returns the stored one.
 func (d *Deployer) Function(ctx context.Context, name string, p *setting.Patch) (f client.Function, err error) {
-	if err := CheckControls(p); err != nil {
+	if err := cmp.Or(CheckControls(p), d.Staging.Check()); err != nil {
 		return f, err
 	}
 	b, err := build.New(name, p, build.Deps{
@@ -56,6 +61,9 @@ func (d *Deployer) Function(ctx context.Context, name string, p *setting.Patch) 
 	err = d.untilCurrent("merging again", attempt)
 	if errors.Is(err, api.ErrFunction) && b.ForgetInapplicable(ctx) {
 		err = d.untilCurrent("merging again", attempt)
+	}
+	if err == nil && d.Rollout != nil {
+		err = d.Continue(ctx)
 	}
 	if err != nil {
 		return f, err
@@ -102,6 +110,15 @@ func (d *Deployer) merge(ctx context.Context, b *build.Build, p *setting.Patch) 
 	f := manifest.Spec(&resolved)
 	f.URL, f.Controls, f.IfVersion = before.URL, before.Controls, &before.Version
 	f.WithMaxRunning = p.Controls(api.Controls{}).MaxRunning
+	if d.Staging.Waves != nil && previous == nil {
+		fmt.Fprintf(d.Stderr, "%s is new, so it reaches all zones at once\n", f.Name)
+	} else if d.Staging.Waves != nil {
+		plans, err := d.planWaves(ctx, "", []string{f.Name})
+		if err != nil {
+			return before, err
+		}
+		f.WithRollout = plans[f.Name]
+	}
 	return d.Version(ctx, f, b, checkFor(&f, previous != nil, p.NoCheck))
 }
 

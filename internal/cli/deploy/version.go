@@ -68,6 +68,9 @@ func (d *Deployer) Version(
 	var warnings []string
 	started := check != NoCheck
 	stored := manifest.Stored(&f)
+	if f.WithRollout != nil {
+		f.WithMaxRunning = nil // it holds for all versions, so it follows the last wave
+	}
 	err := d.Step(ctx, func(step context.Context) (err error) {
 		if b != nil {
 			if err := b.Upload(step, d.Client, stored, d.Stderr); err != nil {
@@ -99,6 +102,9 @@ func (d *Deployer) Version(
 		warnings = append(warnings, b.Warnings(stored, started)...)
 	}
 	warn(d.Stderr, warnings...)
+	if f.WithRollout != nil {
+		d.follow(api.Rollout{Function: f.Name, Candidate: f.Version})
+	}
 	ctx, cancel := context.WithTimeout(ctx, readBackTimeout)
 	defer cancel()
 	if current, err := d.Client.Function(ctx, f.Name); err == nil && current.Version == f.Version {

@@ -13,6 +13,10 @@ const revokeFix = "If it is gone for good, lock it out: rubato revoke site NAME"
 
 // fleet checks the zones that the coordinators list in a report. asked are those that have a report of their own.
 func (c *checker) fleet(r *report.Report, asked map[string]*gatewayResponse) {
+	for _, id := range r.StalledRollouts {
+		c.add(severityWarning, "function "+id, "has a rollout that has not moved for an hour, and blocks its deployments",
+			"Continue it with rubato rollout NAME, or abort it with rubato rollback NAME.")
+	}
 	zones := slices.Concat(r.Zones, r.Unlinked)
 	for i := range zones {
 		z := &zones[i]

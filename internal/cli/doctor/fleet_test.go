@@ -43,3 +43,15 @@ func TestThreeBrokenSitesOf200StandOut(t *testing.T) {
 		t.Errorf("%q\n%.3000s", named, text)
 	}
 }
+
+func TestAForgottenRolloutIsReported(t *testing.T) {
+	gateways, now := healthy(), time.Now()
+	for id, bake := range map[string]time.Duration{"t/forgotten": time.Minute, "t/baking": 24 * time.Hour} {
+		status := api.Rollout{SinceMs: now.Add(-2 * time.Hour).UnixMilli()}
+		status.Plan.BakeMs = bake.Milliseconds()
+		gateways[1].Report.AddRollout(now, id, &api.ZoneRollout{Status: status})
+	}
+	if d := diagnose(gateways, nil, now); len(d.Findings) != 1 || d.Findings[0].Where[0] != "function t/forgotten" {
+		t.Errorf("%+v", d.Findings)
+	}
+}

@@ -23,6 +23,7 @@ type File struct {
 	Functions []*Function
 	Schedules []*Schedule
 	Sources   []*Source
+	Rollout   Rollout
 	// OptionalBrokers makes a plan leave out a new source whose broker the cluster lacks. Otherwise that is an error.
 	OptionalBrokers bool
 

@@ -39,6 +39,8 @@ func Parse(name string, content []byte, variables map[string]Value) *File {
 			for _, p := range f.pairs(p.value, "sources: want a mapping of names to settings") {
 				f.Sources = append(f.Sources, f.source(p))
 			}
+		case p.key == "rollout":
+			f.Rollout = f.rollout(p)
 		case p.key == "brokers":
 			f.errorf(p.line, "brokers do not belong in the file: an operator names them in the schedulers' settings")
 		case p.key == variablesKey: // expand has read them
@@ -47,7 +49,7 @@ func Parse(name string, content []byte, variables map[string]Value) *File {
 				"them in a function's key secret")
 		case !strings.HasPrefix(p.key, "x-"): // a place for anchors, as in Docker Compose
 			f.errorf(p.line, "unknown key %.80q%s", p.key,
-				suggest(p.key, []string{"app", variablesKey, "functions", "schedules", "sources"}))
+				suggest(p.key, []string{"app", variablesKey, "functions", "schedules", "sources", "rollout"}))
 		}
 	}
 	if !named {

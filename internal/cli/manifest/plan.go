@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/cron"
+	"github.com/rubato-faas/rubato/internal/cli/rollout"
 )
 
 // State is what a tenant has, by name.
@@ -107,6 +108,9 @@ type Plan struct {
 	// Prunable are the deletions that were left out.
 	Prunable []Change `json:"prunable,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Waves and Rollout are for the caller to set.
+	Waves   rollout.Waves   `json:"waves,omitempty"`
+	Rollout *rollout.Report `json:"rollout,omitempty"`
 	// Undoes is the time of the apply that a rollback undoes, and Skipped is what it cannot restore.
 	Undoes  time.Time `json:"undoes,omitzero"`
 	Skipped []Skip    `json:"skipped,omitempty"`

@@ -20,6 +20,11 @@ func (p *Plan) String() string {
 		if c.Action == Adopt {
 			fmt.Fprintf(&b, " (created by hand; it will belong to %s)", p.App)
 		}
+		if p.Waves != nil && Replaces(c) {
+			fmt.Fprintf(&b, " (in waves: %s)", strings.Join(p.Waves, ", "))
+		} else if p.Waves != nil && c.Deploy {
+			b.WriteString(" (new, so it reaches all zones at once, and stays after an abort)")
+		}
 		if c.ChangedSince {
 			b.WriteString(" (changed since that apply; this is undone too)")
 		}

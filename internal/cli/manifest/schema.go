@@ -32,6 +32,7 @@ func Schema() ([]byte, error) {
 				"additionalProperties": object{"type": []string{"string", "number", "boolean", "null"}},
 			},
 			"functions": entries(`functions by name; their keys are the flags of "rubato deploy"`, function),
+			"rollout":   entrySchema(rolloutKeys),
 			"schedules": entries("schedules by name", schedule),
 			"sources":   entries(`sources by name; their keys are the flags of "rubato source add"`, source),
 		},

@@ -5,6 +5,7 @@ package report
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -44,6 +45,8 @@ type Report struct {
 	// Coordinators is empty if they have no leader. Zones are the coordinators' zones.
 	Coordinators []globald.Replica        `json:"coordinators"`
 	Zones        []coordinator.ZoneStatus `json:"zones"`
+	// StalledRollouts are functions whose wave has lasted an hour longer than its bake time.
+	StalledRollouts []string `json:"stalled_rollouts,omitempty"`
 	// Unlinked is as in globald.Status.
 	Unlinked []coordinator.ZoneStatus `json:"unlinked,omitempty"`
 	// Problems has the replies of the other zones whose digests have problems, and OwnProblems that of this zone.
@@ -220,3 +223,13 @@ type Capacity struct {
 
 // Place returns where the scheduler is.
 func (r *Report) Place() places.Place { return places.New(r.Site, r.SiteRole, r.Joined) }
+
+// AddRollout lists a function's rollout, which may be nil, if it has stalled.
+func (r *Report) AddRollout(now time.Time, id string, rollout *api.ZoneRollout) {
+	if rollout == nil || len(r.StalledRollouts) == MaxListed {
+		return
+	}
+	if baked := time.UnixMilli(rollout.Status.SinceMs + rollout.Status.Plan.BakeMs); now.Sub(baked) > time.Hour {
+		r.StalledRollouts = append(r.StalledRollouts, id)
+	}
+}

@@ -8,7 +8,7 @@ const mostNames = 12;
 
 /** @param {string} path of the function @param {Object<string, string>} headers */
 export async function functionZones(path, headers) {
-  const {zones} = await api(`${path}/zones`, {headers});
+  const {zones, rollout} = await api(`${path}/zones`, {headers});
   /** @type {Map<string, any[]>} */
   const groups = new Map();
   for (const zone of zones) {
@@ -17,7 +17,19 @@ export async function functionZones(path, headers) {
     groups.get(key)?.push(zone);
   }
   if (!zones.length) return el("p", {class: "quiet"}, "It may run in none of the present zones.");
-  return el("ul", {class: "plain"}, [...groups.values()].sort((a, b) => a.length - b.length).map(group));
+  return el("ul", {class: "plain"}, rollout && progress(rollout, zones),
+    [...groups.values()].sort((a, b) => a.length - b.length).map(group));
+}
+
+/** @param {any} rollout @param {any[]} zones */
+function progress({candidate, wave, plan, since_ms: since}, zones) {
+  const runs = zones.flatMap(zone => zone.runs ?? []).filter(r => r.version === candidate);
+  const total = (/** @type {string} */ key) => runs.reduce((sum, r) => sum + r[key], 0);
+  const names = plan.waves.map((/** @type {any} */ w) => w.name);
+  return el("li", {}, el("b", {}, `Rollout of version ${candidate}`), " ",
+    badge(`wave ${wave} of ${names.length}: ${names[wave - 1]}`, "warn"),
+    el("div", {class: "quiet"}, `${names.join(" → ")}. This wave began at ${new Date(since).toLocaleString()}. `,
+      `${total("errors")} of ${count(total("calls"), "call")} of the new version have failed.`));
 }
 
 /** @param {any[]} zones in the same state */
