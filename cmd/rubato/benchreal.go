@@ -23,7 +23,7 @@ func newBenchReal() *cobra.Command {
 with their data in MinIO. Each policy gets a new cluster and the same calls. Everything runs in private
 namespaces without a route out, and is removed afterward.
 
-One run takes about a minute, and the full comparison over three hours. Results are saved in --state, so an
+One run takes about a minute, and the full comparison over six hours. Results are saved in --state, so an
 interrupted command resumes. The command lists what this machine lacks. See docs/evidence/testbed.md.`,
 		Example: "  rubato bench real --chart real.svg\n" +
 			"  rubato bench real --scenes mix --policies rubato,fixed-delay=500ms --seeds 1",
@@ -62,14 +62,14 @@ func addTestbedFlags(cmd *cobra.Command, o *testbed.Options) {
 	f.DurationSliceVar(&o.Delays, "delays", o.Delays, "fixed delays to choose from")
 	f.Uint64Var(&o.TuneSeed, "tune-seed", o.TuneSeed, "random seed on which each scene's delay is chosen")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "random seed of the first run")
-	f.IntVar(&o.Seeds, "seeds", o.Seeds, "runs of rubato, averages, ch-bl and fixed delays, on consecutive seeds")
-	f.IntVar(&o.RivalSeeds, "rival-seeds", o.RivalSeeds, "runs of the other policies, at most --seeds")
+	f.IntVar(&o.Seeds, "seeds", o.Seeds, "runs of each policy, on consecutive seeds")
+	f.IntVar(&o.RivalSeeds, "rival-seeds", o.RivalSeeds, "runs after which a rival stops if it is far behind the best")
 	f.Float64Var(&o.Rate, "rate", 0, "jobs per second (default: the scene's)")
 	f.Float64SliceVar(&o.Links, "links", nil, "`Mbit/s` of each node, or one value for all (default: the scene's)")
 	f.Float64SliceVar(&o.Quotas, "quotas", o.Quotas, "CPU quota of each node, in `cores`")
 	f.Lookup("quotas").DefValue = strings.ReplaceAll(fmt.Sprint(o.Quotas), " ", ",") // pflag prints six decimals
 	f.IntVar(&o.Slots, "slots", o.Slots, "slots of each node")
-	f.IntVar(&o.CacheMiB, "cache-mib", o.CacheMiB, "cache size of each node")
+	f.IntVar(&o.CacheMiB, "cache-mib", 0, "cache size of each node (default: the scene's)")
 	f.IntVar(&o.MemoryMB, "memory-mb", 0, "memory of each node (default: the scene's)")
 	f.DurationVar(&o.Warmup, "warmup", o.Warmup, "unmeasured load before each run, except in the scene deploy")
 	f.DurationVar(&o.Duration, "duration", 0, "measured time of each run (default: 30s; 20s in the scene deploy)")

@@ -114,16 +114,25 @@ func (c Cgroups) Create(quotas []float64) (err error) {
 		set("", "cpu.shares", 1024*cpuWeight)
 	}
 	for i, cores := range quotas {
-		node, quotaUs := Node(i), int(cores*quotaPeriodUs)
-		mkdir(node)
-		if c.Unified {
-			set(node, "cpu.max", quotaUs, quotaPeriodUs)
-		} else {
-			set(node, "cpu.cfs_period_us", quotaPeriodUs)
-			set(node, "cpu.cfs_quota_us", quotaUs)
+		mkdir(Node(i))
+		if !c.Unified {
+			set(Node(i), "cpu.cfs_period_us", quotaPeriodUs)
+		}
+		if err == nil {
+			err = c.SetQuota(i, cores)
 		}
 	}
 	return err
+}
+
+// SetQuota changes the quota of a node.
+func (c Cgroups) SetQuota(node int, cores float64) error {
+	file, value := "cpu.cfs_quota_us", fmt.Append(nil, int(cores*quotaPeriodUs))
+	if c.Unified {
+		file = "cpu.max"
+		value = fmt.Append(value, " ", quotaPeriodUs)
+	}
+	return os.WriteFile(filepath.Join(c.Dirs["cpu"], Node(node), file), value, 0o600)
 }
 
 // Inside returns a command line that joins a child cgroup and then becomes the command.

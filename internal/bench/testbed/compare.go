@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/rubato-faas/rubato/internal/bench"
@@ -23,6 +24,8 @@ type SceneResult struct {
 	// Tuning has the runs by which a delay was chosen. They are not part of Rows.
 	Tuning []Row `json:"tuning,omitempty"`
 	Rows   []Row `json:"policies"`
+	// FloorMs estimates the lowest mean that any policy can reach.
+	FloorMs float64 `json:"floor_ms"`
 	// BestFixed is the best fixed delay in Rows.
 	BestFixed string `json:"best_fixed_delay,omitempty"`
 	// BestRival has the lowest mean of all in Rows but Rubato and its variant averages, on shared seeds.
@@ -62,13 +65,16 @@ func Compare(ctx context.Context, o Options) (_ *Result, err error) {
 			return nil, err
 		}
 		result.addScene(s)
+		done = len(result.Scenes) * o.trialsPerScene()
 	}
 	return result, nil
 }
 
+// trialsPerScene is their number if no rival stops early.
 func (o *Options) trialsPerScene() (n int) {
 	for _, p := range o.Policies {
-		if n += o.seedsOf(p); needsTuning(p) {
+		n += o.Seeds
+		if needsTuning(p) {
 			n += len(o.Delays)
 		}
 	}
@@ -85,9 +91,13 @@ func (o *Options) compareScene(s *scene, measure func(Trial) (Run, error)) (*Sce
 	}
 	runs := make([][]Run, len(policies))
 	for seed := range o.Seeds {
+		var stopped []string
+		if seed >= o.RivalSeeds {
+			stopped = farBehind(runs, seed)
+		}
 		for turn := range policies {
 			i := (seed + turn) % len(policies) // so that a drift of the host favors no policy
-			if seed >= o.seedsOf(policies[i]) {
+			if len(runs[i]) < seed || slices.Contains(stopped, policies[i]) {
 				continue
 			}
 			run, err := measure(o.trial(s, policies[i], o.Seed+uint64(seed)))
@@ -102,6 +112,7 @@ func (o *Options) compareScene(s *scene, measure func(Trial) (Run, error)) (*Sce
 		r.Rows = append(r.Rows, newRow(ofPolicy...))
 	}
 	r.BestFixed, r.BestRival = s.bestFixed(r.Rows), bestRival(r.Rows)
+	r.FloorMs = sceneFloorMs(r.Rows)
 	for _, own := range r.Rows {
 		for _, rival := range r.Rows {
 			if own.Policy == ours && rival.Policy != ours || own.Policy == averages && rival.Policy == r.BestFixed {
@@ -117,6 +128,25 @@ func (o *Options) compareScene(s *scene, measure func(Trial) (Run, error)) (*Sce
 		return r, err
 	}
 	return r, nil
+}
+
+// farBehind returns those of the rivals with all seeds so far that further runs would not make the best one.
+func farBehind(runs [][]Run, seeds int) (policies []string) {
+	const factor = 1.5
+	var rivals []Row
+	bestMs := math.Inf(1)
+	for _, ofPolicy := range runs {
+		if row := newRow(ofPolicy...); len(ofPolicy) == seeds && !isOwn(row.Policy) {
+			rivals = append(rivals, row)
+			bestMs = min(bestMs, row.MeanMs.Value)
+		}
+	}
+	for _, row := range rivals {
+		if row.MeanMs.Value > factor*bestMs {
+			policies = append(policies, row.Policy)
+		}
+	}
+	return policies
 }
 
 // tune returns the distinct policies, with a value for each fixed delay, and the runs by which it chose the values.
@@ -154,8 +184,7 @@ func (s *scene) bestFixed(rows []Row) string {
 }
 
 func bestRival(rows []Row) string {
-	isOwn := func(r Row) bool { return r.Policy == ours || r.Policy == averages }
-	rivals := slices.DeleteFunc(slices.Clone(rows), isOwn)
+	rivals := slices.DeleteFunc(slices.Clone(rows), func(r Row) bool { return isOwn(r.Policy) })
 	if len(rivals) == 0 {
 		return ""
 	}

@@ -21,6 +21,7 @@ func TestFailedJobsCountAsTheirTimeout(t *testing.T) {
 		Trial: trial, Jobs: 3, Failed: 1, Late: 2, MeanMs: 3000, P50Ms: 1500, P99Ms: 7350, SucceededMeanMs: 825,
 		Throughput: 1, ColdStarts: 1, FirstError: "rejected",
 	}
+	want.GeoMeanMs, got.GeoMeanMs = math.Round(math.Cbrt(150*1500*7350)), math.Round(got.GeoMeanMs)
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
@@ -29,6 +30,7 @@ func TestFailedJobsCountAsTheirTimeout(t *testing.T) {
 // Seeds differ far more than policies here, and the delay that wins on the tuning seed loses on the others.
 func TestDelayIsTunedSeparatelyAndComparedInPairs(t *testing.T) {
 	o, r, trials := DefaultOptions(), &Result{}, 0
+	o.Seeds = 5
 	measure := func(trial Trial) (Run, error) {
 		trials++
 		run := Run{Trial: trial, Jobs: 1, MeanMs: 100 * float64(trial.Seed), Throughput: 10}
@@ -51,7 +53,7 @@ func TestDelayIsTunedSeparatelyAndComparedInPairs(t *testing.T) {
 		}
 		r.addScene(s)
 	}
-	if want := 2 * o.trialsPerScene(); trials != want {
+	if want := 2*o.trialsPerScene() - 3*4; trials != want { // random stops in both scenes, the delay in one
 		t.Errorf("%d trials, want %d", trials, want)
 	}
 	var out strings.Builder
@@ -59,7 +61,7 @@ func TestDelayIsTunedSeparatelyAndComparedInPairs(t *testing.T) {
 		t.Fatal("cannot write")
 	}
 	for _, want := range []string{
-		"rubato against fixed-delay=2s: mean -50 % (-50 to -50)",
+		"rubato against fixed-delay=2s: mean -50 % (one seed)",
 		"rubato against fixed-delay=4s: mean +0 % (+0 to +0), throughput -75 %",
 		"rubato against random: mean -99 % (one seed), throughput undefined",
 		"mix: not valid", "300 ±196 ms, rubato", "10000 ms, random (bar truncated)",
@@ -187,5 +189,17 @@ func TestAnEasySeedDoesNotMakeTheBestRival(t *testing.T) {
 		if got := bestRival([]Row{row(hashing, 100, 500), row("random", meanMs)}); got != want {
 			t.Errorf("random takes %v ms: the best rival is %s, want %s", meanMs, got, want)
 		}
+	}
+}
+
+func TestFloorHasOnlyDownloadsThatNoCacheCouldSave(t *testing.T) {
+	var outcomes []outcome
+	for i, key := range []string{"a", "b", "a", "c", "b"} { // the two caches hold two of them
+		c := call{stored: stored{key, 1e6}, Status: 200, Ms: []float64{900, 900, 10, 900, 900}[i]}
+		outcomes = append(outcomes, outcome{job: job{Measured: i > 1}, Calls: []call{c}})
+	}
+	trial := Trial{Quotas: []float64{1, 1}, CacheMiB: 1, LinksMbps: []float64{8, 80}}
+	if got := floorMs(&trial, outcomes); math.Abs(got-(10+100+100)/3.) > 1e-6 {
+		t.Errorf("floor %v ms", got)
 	}
 }

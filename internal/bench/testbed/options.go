@@ -2,11 +2,13 @@ package testbed
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/stats"
 	"github.com/rubato-faas/rubato/internal/bench"
 	"github.com/rubato-faas/rubato/internal/switchback"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
@@ -20,19 +22,19 @@ type Options struct {
 	Policies []string
 	Delays   []time.Duration
 	TuneSeed uint64
-	// Rubato, averages, ch-bl and fixed delays run on Seeds seeds from Seed, the others on the first RivalSeeds.
+	// Policies run on Seeds seeds from Seed. After RivalSeeds, a rival stops if it is far behind the best one.
 	Seed              uint64
 	Seeds, RivalSeeds int
 
 	// Quotas has the cores of each node.
-	Quotas          []float64
-	Slots, CacheMiB int
-	Warmup          time.Duration
+	Quotas []float64
+	Slots  int
+	Warmup time.Duration
 	// If these are zero, the scene decides. Links has the Mbit/s of each node, or one value for all.
-	Rate              float64
-	Links             []float64
-	MemoryMB          int
-	Duration, Timeout time.Duration
+	Rate               float64
+	Links              []float64
+	MemoryMB, CacheMiB int
+	Duration, Timeout  time.Duration
 
 	// PolicyTrial, if set, is the length of one more run of each scene, in which the zone compares the policies itself.
 	PolicyTrial, TrialPeriod time.Duration
@@ -58,8 +60,8 @@ func DefaultOptions() Options {
 	return Options{
 		Scenes: Scenes(), Policies: []string{ours, fixedDelay, immediate, "random", hashing},
 		Delays:   []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 2 * time.Second, 4 * time.Second},
-		TuneSeed: 1000, Seed: 1, Seeds: 5, RivalSeeds: 1,
-		Quotas: []float64{0.5, 0.4, 0.3, 0.2}, Slots: 2, CacheMiB: 32, Warmup: 20 * time.Second,
+		TuneSeed: 1000, Seed: 1, Seeds: 10, RivalSeeds: 1,
+		Quotas: []float64{0.5, 0.4, 0.3, 0.2}, Slots: 2, Warmup: 20 * time.Second,
 		TrialPeriod: 15 * time.Second, MinIO: "minio", Progress: bench.NoProgress,
 	}
 }
@@ -94,7 +96,7 @@ func (o *Options) Validate() error {
 		v.Require(l >= 1 && l <= maxLinkMbps, "link %v: want 1-%d Mbit/s", l, maxLinkMbps)
 	}
 	v.Require(o.Slots >= 1 && o.Slots <= maxSlots, "%d slots: want 1-%d", o.Slots, maxSlots)
-	v.Require(o.CacheMiB >= 1 && o.CacheMiB <= maxMB, "cache of %d MiB: want 1-%d", o.CacheMiB, maxMB)
+	v.Require(o.CacheMiB >= 0 && o.CacheMiB <= maxMB, "cache of %d MiB: want 1-%d", o.CacheMiB, maxMB)
 	v.Require(o.MemoryMB == 0 || o.MemoryMB >= functionMB && o.MemoryMB <= maxMB, "memory of %d MB: want %d-%d",
 		o.MemoryMB, functionMB, maxMB)
 	v.Require(o.Rate >= 0 && o.Rate <= maxRate, "rate %v: want 0-%d", o.Rate, maxRate)
@@ -140,13 +142,7 @@ func isFixed(policy string) bool { return strings.HasPrefix(policy, fixedDelay) 
 
 func needsTuning(policy string) bool { return isFixed(policy) && !strings.Contains(policy, "=") }
 
-// seedsOf returns on how many seeds a policy is measured.
-func (o *Options) seedsOf(policy string) int {
-	if policy == ours || policy == averages || policy == hashing || isFixed(policy) {
-		return o.Seeds
-	}
-	return min(o.Seeds, o.RivalSeeds)
-}
+func isOwn(policy string) bool { return policy == ours || policy == averages }
 
 // Trial has all parameters of one run.
 type Trial struct {
@@ -169,6 +165,7 @@ type Trial struct {
 
 const (
 	defaultLinkMbps, defaultMemoryMB = 50, 1280
+	defaultCacheMiB                  = 32
 	defaultDuration                  = 30 * time.Second
 	jobTimeout, burstTimeout         = 20 * time.Second, time.Minute
 )
@@ -178,7 +175,8 @@ func (o *Options) trial(s *scene, policy string, seed uint64) Trial {
 		Scene: s.name, Policy: policy, Seed: seed, Rate: cmp.Or(o.Rate, s.rate), Burst: s.burst,
 		WarmupMs: ms(o.Warmup), DurationMs: ms(cmp.Or(o.Duration, s.duration, defaultDuration)),
 		TimeoutMs: ms(cmp.Or(o.Timeout, jobTimeout)),
-		Quotas:    o.Quotas, Slots: o.Slots, CacheMiB: o.CacheMiB, MemoryMB: cmp.Or(o.MemoryMB, s.memoryMB, defaultMemoryMB),
+		Quotas:    o.Quotas, Slots: o.Slots, CacheMiB: cmp.Or(o.CacheMiB, s.cacheMiB, defaultCacheMiB),
+		MemoryMB: cmp.Or(o.MemoryMB, s.memoryMB, defaultMemoryMB),
 	}
 	if s.cold {
 		t.WarmupMs = 0
@@ -191,6 +189,9 @@ func (o *Options) trial(s *scene, policy string, seed uint64) Trial {
 		links = o.Links
 	} else if len(s.links) > 0 {
 		links = s.links
+	}
+	if s.slowNode {
+		t.Quotas = slices.Repeat([]float64{math.Round(100*stats.Mean(o.Quotas)) / 100}, len(o.Quotas))
 	}
 	if s.nodes > 0 {
 		t.Quotas = slices.Repeat(o.Quotas, s.nodes)[:s.nodes]

@@ -64,23 +64,24 @@ func (r *Result) WriteText(w io.Writer) error {
 	for _, s := range r.Scenes {
 		t := s.Rows[0].Runs[0].Trial
 		fmt.Fprintf(tw, "%s: %s; %v jobs/s, links %v Mbit/s, quotas %v\n", s.Name, s.About, t.Rate, t.LinksMbps, t.Quotas)
-		fmt.Fprintln(tw, "  policy\tseeds\tmean ms\tp99 ms\tlate %\tfailed %\tjobs/s\tMB/job\tcold starts")
+		fmt.Fprintln(tw, "  policy\tseeds\tmean ms\tgeo. mean\tp99 ms\tlate %\tfailed %\tjobs/s\tMB/job\tcold starts")
 		for i, x := range slices.Concat(s.Rows, s.Tuning) {
 			seeds := fmt.Sprint(len(x.Runs))
 			if i >= len(s.Rows) {
 				seeds = "tuning"
 			}
-			fmt.Fprintf(tw, "  %s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", x.Policy, seeds, x.MeanMs.text(0), x.P99Ms.text(0),
-				x.LatePercent.text(1), x.FailedPercent.text(1), x.Throughput.text(1), x.MovedMBPerJob.text(2),
-				x.ColdStarts.text(0))
+			fmt.Fprintf(tw, "  %s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", x.Policy, seeds, x.MeanMs.text(0),
+				x.GeoMeanMs.text(1), x.P99Ms.text(0), x.LatePercent.text(1), x.FailedPercent.text(1), x.Throughput.text(1),
+				x.MovedMBPerJob.text(2), x.ColdStarts.text(0))
 		}
 		for _, d := range s.Differences {
 			fmt.Fprintf(tw, "  => %s against %s: mean %s", d.Policy, d.Rival, d.Mean.percent())
 			if t.Burst > 0 {
 				fmt.Fprintf(tw, ", throughput %s", d.Throughput.percent())
 			}
-			fmt.Fprintln(tw)
+			fmt.Fprintf(tw, ", geometric mean %s\n", d.GeoMean.percent())
 		}
+		fmt.Fprintf(tw, "  => floor: about %.0f ms without queues, cold starts and duplicate downloads\n", s.FloorMs)
 		if s.PolicyTrial != nil {
 			writeVerdict(tw, s.PolicyTrial.Verdict)
 		}

@@ -16,6 +16,7 @@ type scene struct {
 	rate        float64   // jobs per second
 	links       []float64 // Mbit/s, repeated if there are more nodes
 	memoryMB    int
+	cacheMiB    int
 	duration    time.Duration
 	cold        bool // it has no warm-up
 	burst       int  // if not 0, only that many simultaneous jobs are measured
@@ -24,11 +25,22 @@ type scene struct {
 	nodes     int
 	storeMbps float64
 	peers     bool
+	// slowNode gives all nodes the mean quota, and lowers that of the first one for a while: see worker.slowDown.
+	slowNode bool
 }
 
 var scenes = []scene{
 	{name: "query", about: "SQL on shards in S3", draw: (*planner).query, rate: 18},
 	{name: "input", about: "SQL on shards that are inputs", draw: (*planner).input, rate: 25},
+	{
+		name: "query-small", about: "SQL on small shards in S3", rate: 36, cacheMiB: 16,
+		draw: func(p *planner) job { return p.onSmallShard(queryFunction) },
+	},
+	{
+		name: "input-small", about: "SQL on small shards that are inputs", rate: 50, cacheMiB: 16,
+		draw: func(p *planner) job { return p.onSmallShard(inputFunction) },
+	},
+	{name: "slow-node", about: "logins while a node turns slow", draw: (*planner).login, rate: 30, slowNode: true},
 	{
 		name: "thumb", about: "thumbnails of new photos", draw: (*planner).thumb, rate: 8,
 		links: []float64{15, 100, 30, 50},
@@ -171,10 +183,25 @@ func (p *planner) onUpload(kind string, files int, steps ...function) job {
 	return job{Steps: steps, Key: fmt.Sprint(kind, "/", p.uploads), File: fmt.Sprint(kind, "-", p.rng.IntN(files))}
 }
 
-func (p *planner) query() job { return p.onShard(s3Function("query", 2000)) }
+// onSmallShard has as many keys as onShard, but only the files of 0.3 to 2.5 MB.
+func (p *planner) onSmallShard(f function) job {
+	const firstFile, files = 19, 37
+	shard := p.shardOf[p.zipf(shards)]
+	file := fmt.Sprint("shard-", firstFile+shard*files/shards)
+	return job{Steps: []function{f}, Key: fmt.Sprint("shards/small-", shard), File: file}
+}
 
-func (p *planner) input() job {
-	return p.onShard(function{Name: "input", Module: "shard", DeadlineMs: 2000})
+var (
+	queryFunction = s3Function("query", 2000)
+	inputFunction = function{Name: "input", Module: "shard", DeadlineMs: 2000}
+)
+
+func (p *planner) query() job { return p.onShard(queryFunction) }
+
+func (p *planner) input() job { return p.onShard(inputFunction) }
+
+func (*planner) login() job {
+	return job{Steps: []function{{Name: "login", Module: "login", DeadlineMs: 1000}}}
 }
 
 func (p *planner) thumb() job { return p.onUpload("photo", photos, s3Function("thumb", 2000)) }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 
+	"gonum.org/v1/gonum/stat"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/stats"
 )
@@ -20,6 +22,10 @@ type Run struct {
 	MeanMs float64 `json:"mean_ms"`
 	P50Ms  float64 `json:"p50_ms"`
 	P99Ms  float64 `json:"p99_ms"`
+	// GeoMeanMs is the geometric mean, which a few large downloads cannot dominate.
+	GeoMeanMs float64 `json:"geo_mean_ms"`
+	// FloorMs is the result of floorMs.
+	FloorMs float64 `json:"floor_ms"`
 	// SucceededMeanMs leaves failed jobs out.
 	SucceededMeanMs float64 `json:"succeeded_mean_ms"`
 	// Throughput is in successful jobs per second.
@@ -61,6 +67,8 @@ func summarize(t Trial, outcomes []outcome) Run {
 	r.Jobs, r.Failed = len(all), len(all)-len(succeeded)
 	r.MeanMs, r.P50Ms, r.P99Ms = stats.Mean(all), stats.Quantile(all, 0.5), stats.Quantile(all, 0.99)
 	r.SucceededMeanMs, r.Throughput = stats.Mean(succeeded), 1000*float64(len(succeeded))/spanMs
+	r.GeoMeanMs = stat.GeometricMean(all, nil)
+	r.FloorMs = floorMs(&t, outcomes)
 	return r
 }
 
@@ -73,6 +81,7 @@ func (o *outcome) late() bool {
 }
 
 func meanMs(r *Run) float64     { return r.MeanMs }
+func geoMeanMs(r *Run) float64  { return r.GeoMeanMs }
 func throughput(r *Run) float64 { return r.Throughput }
 
 func movedMBPerJob(r *Run) (mb float64) {
@@ -100,6 +109,7 @@ func estimate(xs []float64) Estimate {
 type Row struct {
 	Policy        string   `json:"policy"`
 	MeanMs        Estimate `json:"mean_ms"`
+	GeoMeanMs     Estimate `json:"geo_mean_ms"`
 	P99Ms         Estimate `json:"p99_ms"`
 	LatePercent   Estimate `json:"late_percent"`
 	FailedPercent Estimate `json:"failed_percent"`
@@ -119,7 +129,7 @@ func newRow(runs ...Run) Row {
 		return estimate(xs)
 	}
 	return Row{
-		Policy: runs[0].Policy, Runs: runs, MeanMs: over(meanMs), Throughput: over(throughput),
+		Policy: runs[0].Policy, Runs: runs, MeanMs: over(meanMs), GeoMeanMs: over(geoMeanMs), Throughput: over(throughput),
 		P99Ms:         over(func(r *Run) float64 { return r.P99Ms }),
 		LatePercent:   over(func(r *Run) float64 { return 100 * float64(r.Late) / float64(r.Jobs) }),
 		FailedPercent: over(func(r *Run) float64 { return 100 * float64(r.Failed) / float64(r.Jobs) }),
@@ -130,15 +140,19 @@ func newRow(runs ...Run) Row {
 
 // Difference compares two policies on the seeds that both have. A value of -0.2 means 20 % below the rival.
 type Difference struct {
-	Policy string    `json:"policy"`
-	Rival  string    `json:"rival"`
-	Mean   *Estimate `json:"mean"`
+	Policy  string    `json:"policy"`
+	Rival   string    `json:"rival"`
+	Mean    *Estimate `json:"mean"`
+	GeoMean *Estimate `json:"geo_mean"`
 	// Throughput is nil if a run had none.
 	Throughput *Estimate `json:"throughput"`
 }
 
 func difference(own, rival *Row) Difference {
-	return Difference{own.Policy, rival.Policy, paired(own, rival, meanMs), paired(own, rival, throughput)}
+	return Difference{
+		Policy: own.Policy, Rival: rival.Policy, Mean: paired(own, rival, meanMs), GeoMean: paired(own, rival, geoMeanMs),
+		Throughput: paired(own, rival, throughput),
+	}
 }
 
 // paired returns the geometric mean of the ratios of each seed, minus 1: seeds change results by factors. It returns
