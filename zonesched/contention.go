@@ -19,6 +19,9 @@ func (n *node) contend(now time.Time, c *call, k *policy.Candidate) {
 		stallMs, k.ContentionMs = n.link.cost(now, k.StartMs, n.spec.transferMs(c.fn.fetchBytes(k.Sandbox, k.MissingBytes)))
 		k.Stall(max(stallMs, n.link.arrivalMs(now, k.StartMs, c)))
 	}
+	if n.countsCores() && rule.On(rule.SharedRuns) {
+		k.ContentionMs += n.runLossMs(c, k)
+	}
 	if k.Warm() || !n.sharesCores() || !rule.On(rule.SharedCores) {
 		return
 	}
@@ -26,11 +29,62 @@ func (n *node) contend(now time.Time, c *call, k *policy.Candidate) {
 	stallMs, othersMs := n.cpu.cost(now, k.StartMs, cpuMs)
 	if h := c.fn.h; h.idle+h.refs > 0 && k.Queued > 0 && rule.On(rule.QueuedCores) {
 		// It could do without this sandbox, and the calls that wait for n need the cores.
-		othersMs += float64(k.Queued) * cpuMs / n.cpu.units
+		othersMs += n.takenByStart() * float64(k.Queued) * cpuMs / n.cpu.units
 	}
 	k.Stall(stallMs)
 	k.ContentionMs += othersMs
 	k.CoresMs = cpuMs + stallMs + k.ContentionMs
+}
+
+// countsCores reports whether the calls on n can need more cores than it has, and it measures how many they need. Less
+// than one core is a quota, under which short runs lose nothing.
+func (n *node) countsCores() bool { return n.spec.usageBased && n.sharesCores() && n.cpu.units >= 1 }
+
+// busyCores is how many cores the calls and starts on n would use if it had enough.
+func (n *node) busyCores() float64 { return float64(n.load.shares) / api.WholeSlot }
+
+// takenByStart is the part of a start's core that would not be idle otherwise.
+func (n *node) takenByStart() float64 {
+	if n.cpu.units < 1 || !rule.On(rule.IdleCores) {
+		return 1
+	}
+	return min(max(n.busyCores()+1-n.cpu.units, 0), 1)
+}
+
+// runLossMs is what the call and the running ones lose together because they share cores. With u busy cores of c, calls
+// lose u * (u/c - 1) run times in all, and the candidate is charged the increase. It is a cost, not a prediction.
+func (n *node) runLossMs(c *call, k *policy.Candidate) float64 {
+	_, share := n.spec.expect(c.fn, false)
+	own, busy := float64(share)/api.WholeSlot, n.busyCores()
+	if !k.Free { // it takes the place of a running call
+		busy = max(busy-own, 0)
+	}
+	if busy+own <= n.cpu.units {
+		return 0
+	}
+	loss := func(used float64) float64 { return used * max(used/n.cpu.units-1, 0) }
+	return max(k.Est.MedianMs()-k.Est.SetupMs, 0) * (loss(busy+own) - loss(busy))
+}
+
+// coresFilledBy reports whether the calls and starts of f use all cores of n. A further sandbox would then add no
+// throughput, and its start would slow the others down. It does let short calls pass a long one, though. So the rule
+// covers only functions whose start costs more than a run, and ignores a call that has already run for that long.
+func (n *node) coresFilledBy(now time.Time, f *function) bool {
+	const spare = 0.25 // of a core: even a call that only computes is measured as slightly less than one
+	if !n.countsCores() || f.startCPU.v <= f.runMs.v || len(f.spec.Calls) > 0 {
+		return false
+	}
+	used := 0.
+	for _, r := range n.running {
+		usualMs := f.startCPU.v
+		if r.cold {
+			usualMs *= 2 * max(r.stretch, 1)
+		}
+		if r.h == f.h && ms(now.Sub(r.start)) < usualMs {
+			used += f.h.use.share.v / api.WholeSlot
+		}
+	}
+	return used >= n.cpu.units-spare
 }
 
 // sharesCores reports whether a start can take CPU time from the other slots.

@@ -7,6 +7,8 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/httpstatus"
+	"github.com/rubato-faas/rubato/internal/base/rule"
+	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
@@ -38,6 +40,30 @@ func (c *call) mayLeaveEdge() bool {
 	return route != nil && route.ranHere && !route.streams && (c.inv.HTTP == nil || !c.inv.HTTP.Streamed)
 }
 
+// avoidsStart reports whether a call should go to a faster zone because its function has no sandbox here, and then sets
+// q. Calls leave until they have spent as much time on the link as a start and a run here would lose. So a function
+// that becomes busy soon gets its sandbox, and has lost at most about one start.
+func (pe *peers) avoidsStart(now time.Time, c *call, k *policy.Candidate, q *quote) bool {
+	if c.fn.h.idle+c.fn.h.refs > 0 || !pe.atEdge(c) || !rule.On(rule.RareCall) {
+		return false
+	}
+	for _, g := range pe.byName {
+		r := c.fn.remoteIn(g.from)
+		usable := g.speed.ratio(now) < 1 && g.load <= maxRemoteLoad && !pe.leavesRegion(g) && pe.granted(now, c, g)
+		if !usable || r.failing(c.fn) || pe.awaitsFirstResult(r) {
+			continue
+		}
+		p := pe.pricer.forecast(now, c)
+		*q = pe.quote(now, c, g, &p)
+		costMs := q.linkMs + r.expectedWaitMs(now) + q.congestionMs + q.extraPriceMs(k.PriceMs)
+		if a := &c.fn.remotes; !q.overBudget && a.awayMs+costMs < k.Est.SetupMs+p.runMs*(1-q.ratio) {
+			a.awayMs += costMs
+			return true
+		}
+	}
+	return false
+}
+
 // routeState is what the completed calls of one version and route have shown.
 type routeState struct {
 	ranHere bool
@@ -65,6 +91,7 @@ func (pe *peers) completedHere(c *call, m *wire.Completion) {
 	if pe.cfg.Tier != api.TierEdge || c.version != c.fn.spec.Version {
 		return
 	}
+	c.fn.remotes.awayMs = 0
 	if failed(m.Code, m.HTTP, m.Result) {
 		c.fn.remotes.failsHere = true
 	} else if route := c.routeState(); route != nil {

@@ -45,6 +45,7 @@ func learnedEdge(t *testing.T) *twoZones {
 func (w *twoZones) redeploy(eager bool, change func(*api.Function)) {
 	f, _ := w.view().Function("t/f")
 	change(&f)
+	w.warmKey = f.Key()
 	w.step(&Event{Kind: EvFunctions, Functions: []api.Function{f}, Eager: map[string]bool{"t/f": eager}})
 }
 
@@ -243,5 +244,21 @@ func TestNoCallLeavesARegionForSpeed(t *testing.T) {
 		if faster, probes := w.calls(300, 600); (faster+probes > 0) != leaves {
 			t.Errorf("role %q: %d calls left for speed, and %d as probes", role, faster, probes)
 		}
+	}
+}
+
+func TestCallsWithoutASandboxLeaveUntilTheyHavePaidForOne(t *testing.T) {
+	w := learnedEdge(t)
+	w.redeploy(true, func(f *api.Function) { f.Version++ })
+	w.warmKey = "t/f@1" // so no sandbox of the new version stays
+	if d := w.call(600); d.Forward.Zone != "" {
+		t.Errorf("the first call of a version has left: %s", d.Explain())
+	}
+	left := 0
+	for left < 20 && w.call(600).Forward.Reason == record.ForwardCold {
+		left++
+	}
+	if left == 0 || left == 20 {
+		t.Errorf("%d calls have left", left)
 	}
 }

@@ -26,6 +26,7 @@ type remotes struct {
 	calledAt         time.Time // last call that a pin sent to another zone, or would have
 	// The rest is only for an edge zone.
 	unrouted  routeState // of the calls without a route
+	awayMs    float64    // what calls have spent on links since the version last ran here, see avoidsStart
 	failsHere bool       // a call has failed in this zone
 }
 
@@ -55,6 +56,10 @@ func (z *Zone) forwardFaster(now time.Time, c *call, k *policy.Candidate) (Actio
 	}
 	a, hereMs := &c.fn.remotes, k.LinkMs+k.Est.MedianMs()
 	var q quote
+	if z.peers.avoidsStart(now, c, k, &q) {
+		z.peers.usedForSpeed(now, c, q.to)
+		return z.send(now, c, &q, k, record.ForwardCold), true
+	}
 	switch reason := z.peers.fastest(now, c, k, hereMs, &q); reason {
 	case record.ForwardFaster:
 		a.forwards++

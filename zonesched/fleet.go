@@ -43,6 +43,7 @@ type fleet struct {
 	usual       [math.MaxUint8 + 1]ewma // pace.mean of nodes that are not slow, by hardware class
 	evicting    evicting
 	linkSpeed   throughput // of all nodes
+	msPerByte   float64    // of a download, as the mean over the nodes at the last tick
 	startCPU    ewma       // as in function, of all functions
 	sizes       objectSizes
 	hardware    hardwareClasses
@@ -302,11 +303,15 @@ func (n *node) awayMs() float64 {
 	return math.Floor(max(n.distance.leastMs-n.fleet.nearestMs, 0))
 }
 
-// measure forgets old distances, and finds the nearest node.
+// measure forgets old distances, and finds the nearest node and the average link.
 func (fl *fleet) measure(now time.Time) {
 	old := now.Add(-distanceTTL)
 	fl.nearestMs = math.Inf(1)
+	var links ewma // without a weight, it is a plain mean
 	for _, n := range fl.nodes {
+		if n.spec.linkMbps > 0 {
+			links.add(n.spec.transferMs(1))
+		}
 		switch d := &n.distance; {
 		case d.calls == 0:
 		case n.seq.sentAt.Before(old):
@@ -315,6 +320,7 @@ func (fl *fleet) measure(now time.Time) {
 			fl.nearestMs = min(fl.nearestMs, d.leastMs)
 		}
 	}
+	fl.msPerByte = links.v
 }
 
 // SlotUse returns the zone's slots, those that are free, and the number of running calls. A slot counts only if

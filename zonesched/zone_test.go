@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -33,11 +34,12 @@ var t0 = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 
 // bed drives a zone and keeps its last actions.
 type bed struct {
-	t    *testing.T
-	z    *Zone
-	now  time.Time
-	acts []Action
-	boot map[string]uint64
+	warmKey string // the version of f whose sandboxes nodes report, if not the first
+	t       *testing.T
+	z       *Zone
+	now     time.Time
+	acts    []Action
+	boot    map[string]uint64
 }
 
 func (b *bed) view() *Inspector { return b.z.Inspect() }
@@ -83,7 +85,7 @@ func (b *bed) report(name string, slots, warm int, objects ...api.Object) *wire.
 	}
 	if warm > 0 {
 		hb.Sandboxes = []wire.SandboxReport{
-			{Function: "t/f@1", State: api.SandboxPrepared, Idle: warm, MemoryMB: 100},
+			{Function: cmp.Or(b.warmKey, "t/f@1"), State: api.SandboxPrepared, Idle: warm, MemoryMB: 100},
 			{Function: "t/deadline@1", State: api.SandboxPrepared, Idle: warm, MemoryMB: 100},
 		}
 	}
@@ -103,7 +105,7 @@ func (b *bed) done(id, node string, change ...func(*wire.Completion)) []Action {
 	c := &wire.Completion{Node: node, Boot: 1, ID: id, Epoch: b.z.Epoch(), RunMs: 10, Start: api.SandboxWarm,
 		MemUsedMB: 200,
 		Sandboxes: []wire.SandboxReport{
-			{Function: "t/f@1", State: api.SandboxPrepared, Idle: 1, MemoryMB: 100},
+			{Function: cmp.Or(b.warmKey, "t/f@1"), State: api.SandboxPrepared, Idle: 1, MemoryMB: 100},
 			{Function: "t/deadline@1", State: api.SandboxPrepared, Idle: 1, MemoryMB: 100},
 		}}
 	for _, f := range change {

@@ -4222,7 +4222,7 @@ components:
         back: {type: boolean, description: The other zone rejected the call.}
         reason:
           type: string
-          enum: [faster, probe, link_probe, home, move, pinned, home_zone]
+          enum: [faster, cold, probe, link_probe, home, move, pinned, home_zone]
           description: Absent if the call would have waited here, or no node could run it.
         speedup: {type: number, description: How many times faster that zone runs the function.}
         price_ms: {type: number, description: Additional cost there from `price_weight`.}

@@ -76,6 +76,13 @@ func (p *Rubato) Decide(c *Call, cands []Candidate, rng *rand.Rand) Choice {
 			Propensity: 1 / float64(bestTies),
 		}
 	}
+	if local := p.asGoodAndLocal(cands, now); local != now && rule.On(rule.CachedInput) {
+		now = local
+		nowTies = 1
+		if cands[best].Free {
+			best = local
+		}
+	}
 	ch := p.choose(c, cands, now, best)
 	if ch.Propensity = 1 / float64(bestTies); ch.Take == now || cands[ch.Take].Free {
 		ch.Propensity = 1 / float64(nowTies) // a free node was chosen among free nodes with equal costs
@@ -152,6 +159,22 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 		Verb: verb, Clause: clause, Take: best, Now: now, WakeMs: math.Max(wake, MinWakeMs),
 		ThresholdMs: run.ThresholdMs,
 	}
+}
+
+// asGoodAndLocal returns now, unless that must download, and a free candidate that has everything costs at most the
+// threshold more. A download is certain, while a shorter run may be an error of the predictions.
+func (p *Rubato) asGoodAndLocal(cands []Candidate, now int) int {
+	if cands[now].MissingBytes == 0 {
+		return now
+	}
+	at, least := now, p.costs[now]+Threshold(cands[now].Est.MedianMs())
+	for i := range cands {
+		if cands[i].Free && cands[i].Local() && p.costs[i] < least {
+			at = i
+			least = p.costs[i]
+		}
+	}
+	return at
 }
 
 // defersEviction reports whether the call should wait before it starts a sandbox that evicts others:

@@ -190,6 +190,8 @@ const (
 	ForwardFaster = "faster" // the other zone runs the function faster
 	ForwardProbe  = "probe"  // the call measures the other zone
 	ForwardPinned = "pinned" // the function may not run in this zone
+	// ForwardCold: the function has no sandbox at this site, and too few calls to pay for one.
+	ForwardCold = "cold"
 	// ForwardLinkProbe: the call measures whether the link has become faster.
 	ForwardLinkProbe = "link_probe"
 	ForwardHome      = "home" // the other zone is the home of its affinity key

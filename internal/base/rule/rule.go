@@ -19,6 +19,9 @@ const (
 	DeferEviction    Rule = "defer-eviction"
 	EvictWhenIdle    Rule = "evict-when-idle"
 	Explore          Rule = "explore"
+	FilledCores      Rule = "filled-cores"
+	CachedInput      Rule = "cached-input"
+	RareCall         Rule = "rare-call"
 )
 
 // The rules for a freed slot.
@@ -59,16 +62,18 @@ const (
 	SharedLink   Rule = "shared-link"
 	SharedCores  Rule = "shared-cores"
 	QueuedCores  Rule = "queued-cores"
+	IdleCores    Rule = "idle-cores"
+	SharedRuns   Rule = "shared-runs"
 )
 
 // All returns all rules.
 func All() []Rule {
 	return []Rule{
 		Wait, Threshold, QueueForStart, DelayGrows, DeadlineUnderWay, MissesLess, MissesAnyway, DeferEviction,
-		EvictWhenIdle, Explore,
+		EvictWhenIdle, Explore, FilledCores, CachedInput, RareCall,
 		ResponseRatio, SharedCold, Credit, Urgency, FullZone, WarmAsGood, Due, DueFairShare, DueEviction, ClearNode,
 		PaidPrewarm, PrewarmWhenIdle, PrewarmForData, FillsMemory, CPUBound, FasterNode, KeyGrowth, KeyCopy,
 		Reservations, ShortTurns, PendingStart, EvictCost, EvictObjects, KeyPush, Fragments, SharedLink, SharedCores,
-		QueuedCores,
+		QueuedCores, IdleCores, SharedRuns,
 	}
 }
