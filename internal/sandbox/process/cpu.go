@@ -1,6 +1,7 @@
 package process
 
 import (
+	"math"
 	"strings"
 	"sync"
 	"time"
@@ -28,15 +29,17 @@ type cpuAccounts struct {
 	open map[*box]*cpuAccount
 	// closed has what closed sandboxes have used since the last TakeCPU, by "tenant/name".
 	closed map[string]time.Duration
-	// computingMB has the memory of those sandboxes at the last check, by tenant.
+	// computingMB has the sums of cpuAccount.computingMB, by tenant.
 	computingMB map[string]int
 }
 
 // cpuAccount is that of one sandbox. billed and checked are readings of its cgroup's CPU time.
 type cpuAccount struct {
 	billed, checked time.Duration
-	idle, computing bool
-	weight          int
+	idle            bool
+	// computingMB is the sandbox's memory, times the part of the time before the last check in which it wanted a core.
+	computingMB int
+	weight      int
 }
 
 var _ sandbox.CPUMeter = (*Runtime)(nil)
@@ -112,7 +115,9 @@ func (c *cpuAccounts) setIdle(b *box, idle bool) {
 	}
 }
 
-// rebalance divides each tenant's weight again.
+// rebalance divides each tenant's weight again. A sandbox uses its weight only while it wants a core, so one that
+// mostly waits must take little from the others. Those that always want a core get CPU time in proportion to their
+// memory. So the tenant's highest CPU time per MB stands for "always", and each sandbox is measured against that.
 func (c *cpuAccounts) rebalance() {
 	if !c.fair {
 		return
@@ -120,12 +125,17 @@ func (c *cpuAccounts) rebalance() {
 	used := c.read(func(a *cpuAccount) bool { return !a.idle })
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	mostPerMB := map[string]float64{} // by tenant
+	for b, a := range c.open {
+		mostPerMB[b.fn.Tenant] = max(mostPerMB[b.fn.Tenant], float64(used[b]-a.checked)/float64(max(b.fn.MemoryMB, 1)))
+	}
 	c.computingMB = map[string]int{}
 	for b, a := range c.open {
-		a.computing = used[b]-a.checked >= minComputing
-		if a.computing {
+		a.computingMB = 0
+		if recent := used[b] - a.checked; recent >= minComputing {
 			a.checked = used[b]
-			c.computingMB[b.fn.Tenant] += b.fn.MemoryMB
+			a.computingMB = int(math.Round(float64(recent) / mostPerMB[b.fn.Tenant]))
+			c.computingMB[b.fn.Tenant] += a.computingMB
 		}
 	}
 	for b := range c.open {
@@ -133,12 +143,10 @@ func (c *cpuAccounts) rebalance() {
 	}
 }
 
-// weighLocked sets a sandbox's weight. One that does not compute gets the weight that it would have if it did.
+// weighLocked gives a sandbox the weight that it would have if it computed all the time.
 func (c *cpuAccounts) weighLocked(b *box) {
-	a, sharingMB := c.open[b], c.computingMB[b.fn.Tenant]
-	if !a.computing {
-		sharingMB += b.fn.MemoryMB
-	}
+	a := c.open[b]
+	sharingMB := c.computingMB[b.fn.Tenant] - a.computingMB + b.fn.MemoryMB
 	weight := idleWeight
 	if !a.idle {
 		weight = max(maxWeight*b.fn.MemoryMB/max(sharingMB, 1), idleWeight)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -128,14 +129,54 @@ func (b *box) ownPaths() (paths []string) {
 
 // written returns the space that a file takes, or the files below a directory. They can vanish meanwhile.
 func written(root string) (total int64) {
+	seen := map[uint64]bool{} // inodes with several names
 	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		var st unix.Stat_t
-		if err == nil && (path != root || !d.IsDir()) && unix.Lstat(path, &st) == nil {
-			total += st.Blocks * 512
+		if err == nil && (path != root || !d.IsDir()) && unix.Lstat(path, &st) == nil && !seen[st.Ino] {
+			total += spaceOf(path, &st)
+			if st.Nlink > 1 {
+				seen[st.Ino] = true
+			}
 		}
 		return nil
 	})
 	return total
+}
+
+// spaceOf returns what a function has made a file take. XFS also reserves blocks behind the end of a growing file, up
+// to a few times its size. It gives them back when the disk fills up, so they do not count.
+func spaceOf(path string, st *unix.Stat_t) int64 {
+	const maxReserveFactor, minReserve = 4, 64 << 10
+	allocated := st.Blocks * 512
+	if allocated-st.Size < minReserve || !reservesByItself(path) {
+		return allocated
+	}
+	return max(st.Size, allocated/maxReserveFactor)
+}
+
+// reservesByItself reports whether a regular file is on XFS, and its owner has not asked for blocks, as with fallocate.
+func reservesByItself(path string) bool {
+	const getAttributes, preallocated, extentSize = 0x801c581f, 0x2, 0x800 // FS_IOC_FSGETXATTR and its flags
+	// The function can replace the path by a link to a device, so the file is checked before it is opened for reading.
+	handle, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = unix.Close(handle) }()
+	var st unix.Stat_t
+	var system unix.Statfs_t
+	err = cmp.Or(unix.Fstat(handle, &st), unix.Fstatfs(handle, &system))
+	if err != nil || st.Mode&unix.S_IFMT != unix.S_IFREG || system.Type != unix.XFS_SUPER_MAGIC {
+		return false
+	}
+	fd, err := unix.Open(fmt.Sprint("/proc/self/fd/", handle), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = unix.Close(fd) }()
+	var attributes [7]uint32 // struct fsxattr, which begins with the flags
+	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), getAttributes, uintptr(unsafe.Pointer(&attributes)))
+	return errno == 0 && attributes[0]&(preallocated|extentSize) == 0
 }
 
 // unnamedBytes returns the space of the files without a name that the sandbox has open. Only a node that runs as root
@@ -156,7 +197,7 @@ func (b *box) unnamedBytes() (total int64) {
 				if unix.Stat(dir+name, &st) == nil && st.Nlink == 0 && !seen[st.Ino] &&
 					(st.Dev == home.Dev || onOverlay(dir+name)) {
 					seen[st.Ino] = true
-					total += st.Blocks * 512
+					total += spaceOf(dir+name, &st)
 				}
 			}
 		}

@@ -1,8 +1,13 @@
 package process
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -17,5 +22,20 @@ func TestOnlyWritersThatEndTheShortageAreKilled(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("for %d bytes: %v, want %v", missing, got, want)
 		}
+	}
+}
+
+// With TMPDIR on XFS, this also covers the blocks that it reserves for an open file.
+func TestWrittenCountsLinksOnceAndPreallocationInFull(t *testing.T) {
+	dir := t.TempDir()
+	f, err := os.Create(filepath.Join(dir, "a"))
+	for i := 0; i < 20 && err == nil; i++ {
+		_, err = f.Write(make([]byte, 1<<20))
+	}
+	err = errors.Join(err, os.Link(filepath.Join(dir, "a"), filepath.Join(dir, "b")))
+	grownMB := written(dir) >> 20
+	err = errors.Join(err, unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, 70<<20), f.Close())
+	if allocatedMB := written(dir) >> 20; err != nil || grownMB != 20 || allocatedMB != 70 {
+		t.Errorf("%d MB written, %d MB with fallocate: %v", grownMB, allocatedMB, err)
 	}
 }
