@@ -52,6 +52,9 @@ func (b *box) environment() ([]string, error) {
 		if b.fn.PathPrefix {
 			env = append(env, "RUBATO_PATH_PREFIX=1")
 		}
+		if b.unassigned() {
+			env = append(env, "RUBATO_RUNTIME_API="+b.listener.Addr().String())
+		}
 		revision := b.fn.Name + "-" + strconv.FormatUint(b.fn.Version, 10)
 		return append(env, "PORT="+strconv.Itoa(b.port), "_HANDLER="+cmp.Or(b.fn.Handler, lookup(image, "_HANDLER")),
 			"K_SERVICE="+b.fn.Name, "K_CONFIGURATION="+b.fn.Name, "K_REVISION="+revision,

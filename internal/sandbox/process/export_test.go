@@ -33,6 +33,9 @@ func (r *Runtime) AwaitPrestart() { r.pool.Wait() }
 
 // Prestarted reports whether a handler runs in an interpreter that was started before it.
 func Prestarted(s sandbox.Sandbox) bool {
+	if web, ok := s.(*webServer); ok {
+		s = web.box
+	}
 	b := s.(*box)
 	return filepath.Dir(b.prog.Root) == b.dir
 }

@@ -35,6 +35,9 @@ func (r *Runtime) canPrestart(fn *api.Function) bool {
 	if network == api.NetworkHost && len(fn.Env)+len(fn.Calls) > 0 { // another sandbox could ask for the variables
 		return false
 	}
+	if network == api.NetworkHost && fn.Web != nil { // its port could be taken while it waits
+		return false
+	}
 	return warmpool.Eligible(fn) && r.isolation.isolates(fn) && r.isolation.allows(fn) == nil &&
 		network == r.isolation.network(warmpool.Placeholder(fn))
 }
@@ -44,7 +47,7 @@ func (r *Runtime) prestart(fn *api.Function) {
 	if !r.canPrestart(fn) {
 		return
 	}
-	r.pool.Fill(fn.Interpreter, func(ctx context.Context) (prestarted, error) {
+	r.pool.Fill(warmpool.Kind(fn), func(ctx context.Context) (prestarted, error) {
 		paths := []string{runtimes.Found()[fn.Interpreter]}
 		for _, m := range systemMounts(r.cfg.SharedPaths) {
 			if !m.Link {
@@ -89,7 +92,7 @@ func (r *Runtime) takePrestarted(fn *api.Function, p *program) *box {
 	if !r.canPrestart(fn) || !warmpool.Portable(p.Root) {
 		return nil
 	}
-	b, ok := r.pool.Take(fn.Interpreter)
+	b, ok := r.pool.Take(warmpool.Kind(fn))
 	if !ok {
 		return nil
 	}

@@ -147,3 +147,26 @@ func TestCacheConflictKeepsThePackage(t *testing.T) {
 		t.Errorf("%s%s, %v", res.Payload, res.FunctionError, err)
 	}
 }
+
+func TestOpenLambdaFunctionSeesTheSameWhenPrestarted(t *testing.T) {
+	t.Parallel()
+	needs(t, api.NetworkOutbound)
+	r := isolated(t)
+	fn, file := source(t, "python3", "f.f", map[string]string{"f.py": `import os, sys
+del os.environ["AWS_LAMBDA_LOG_STREAM_NAME"]
+def f(event): return [event, sorted(os.environ.items()), sys.path, os.getcwd()]`})
+	fn.Web, fn.Env = &api.Web{}, map[string]string{"TABLE": "orders"}
+	var results []string
+	for _, prestarted := range []bool{false, true} {
+		r.AwaitPrestart()
+		s := started(t, r, fn, file)
+		res, err := do(t, s, `{"a": 1}`)
+		if err != nil || process.Prestarted(s) != prestarted {
+			t.Fatalf("%v, pre-started: %v", err, process.Prestarted(s))
+		}
+		results = append(results, string(res.Payload))
+	}
+	if results[0] != results[1] || !strings.HasPrefix(results[0], `[{"a": 1}`) {
+		t.Errorf("fresh:       %s\npre-started: %s", results[0], results[1])
+	}
+}

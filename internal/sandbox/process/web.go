@@ -18,7 +18,7 @@ import (
 const (
 	// webPort is where web servers listen in a private network, unless their settings name a port.
 	webPort = 8080
-	// connectInterval is the pause between attempts to connect to a starting server.
+	// connectInterval is the longest pause between attempts to connect to a starting server.
 	connectInterval = 5 * time.Millisecond
 	// serverGrace is the minimum time between SIGTERM and SIGKILL for a web server, as on other platforms.
 	serverGrace = 10 * time.Second
@@ -47,14 +47,14 @@ func (s *webServer) dial(ctx context.Context) (net.Conn, error) { return s.liste
 func (s *webServer) awaitListen(ctx context.Context) error {
 	look, noted := time.NewTicker(portsInterval), ""
 	defer look.Stop()
-	for {
+	for pause := connectInterval / 16; ; pause = min(pause*5/4, connectInterval) {
 		if c, err := s.dial(ctx); err == nil {
 			return c.Close()
 		}
 		select {
 		case <-s.group.exited:
 			return fmt.Errorf("%w (it exited before it listened on port %d)", s.crashError(), s.port)
-		case <-time.After(connectInterval):
+		case <-time.After(pause):
 		case <-look.C:
 			if noted == "" {
 				if noted = s.otherPorts(); noted != "" {

@@ -6,7 +6,6 @@ and the port in PORT.
 import json
 import os
 import sys
-import threading
 import traceback
 
 import rubato_wsgi  # before the modules of the function can hide those that it needs
@@ -16,39 +15,21 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 
-def serve_openlambda(function: "Callable[[object], object]", port: int) -> None:
-    """Gives a function the JSON of each request, and returns its result as JSON. As in OpenLambda, it runs in the
-    thread that imported it, one call at a time."""
-    import queue
-    tasks: "queue.SimpleQueue[Callable[[], object] | None]" = queue.SimpleQueue()  # for this thread
-
-    def call(event: bytes) -> "tuple[str, str, str]":
-        try:
-            return "200 OK", "application/json", json.dumps(function(json.loads(event or b"{}")))
-        except Exception:
-            traceback.print_exc()
-            return "500 Internal Server Error", "text/plain", traceback.format_exc()
-
-    def application(env: dict, start: "Callable") -> "list[bytes]":
-        event = env["wsgi.input"].read()
-        result: "queue.SimpleQueue[tuple[str, str, str]]" = queue.SimpleQueue()
-        tasks.put(lambda: result.put(call(event)))
-        status, kind, body = result.get()
-        start(status, [("Content-Type", kind)])
-        return [body.encode()]
-
-    def serve() -> None:
-        server.run(wake_main=lambda: tasks.put(lambda: None))
-        tasks.put(None)
-
-    server = rubato_wsgi.Server(application, port)
-    threading.Thread(target=serve, daemon=True).start()
-    for task in iter(tasks.get, None):
-        task()
+def await_function(address: str) -> None:
+    """Waits until the node gives a pre-started interpreter its function."""
+    import rubato_openlambda  # noqa: F401 (compiled while nobody waits)
+    import rubato_prefix
+    from python3 import Connection
+    api = Connection(address)
+    os.environ.update(json.loads(api.ask("GET", "function")[1]))
+    api.socket.close()
+    rubato_prefix.VISIBLE = rubato_prefix.is_visible()
 
 
 def is_async(application: object) -> bool:
     """Tells applications for ASGI from those for WSGI: functions and objects that are called with await."""
+    if type(application) is type(is_async) and not vars(application):  # inspect takes longer than the rest of a start
+        return bool(application.__code__.co_flags & 0x80)  # CO_COROUTINE
     import inspect
     return any(map(inspect.iscoroutinefunction, (application, getattr(application, "__call__", None))))
 
@@ -90,6 +71,8 @@ def has_module(directory: str, name: str) -> bool:
 
 
 def main() -> None:
+    if not os.environ["_HANDLER"]:
+        await_function(os.environ.pop("RUBATO_RUNTIME_API"))
     installed = os.environ.pop("RUBATO_INSTALLED", "")
     if installed:
         import rubato_host
@@ -115,7 +98,8 @@ def main() -> None:
         import rubato_asgi
         rubato_asgi.serve(application, port)
     elif name == "f" and not parenthesis:
-        serve_openlambda(application, port)
+        import rubato_openlambda
+        rubato_openlambda.serve(application, port)
     else:
         rubato_wsgi.Server(application, port).run()
 

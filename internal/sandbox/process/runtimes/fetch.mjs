@@ -33,7 +33,12 @@ const ctx = {
 
 // Older modules listen for an event.
 let listener;
-globalThis.addEventListener = (kind, listen) => { if (kind === "fetch") listener = listen; };
+const tickListeners = [];
+globalThis.addEventListener = (kind, listen) => {
+  if (kind === "fetch") listener = listen;
+  if (kind === "scheduled") tickListeners.push(listen);
+};
+const fromTick = (tick, _, { waitUntil }) => Promise.all(tickListeners.map((listen) => listen({ ...tick, waitUntil })));
 const fromEvent = (request) => new Promise((resolve, reject) => {
   listener({ request, respondWith: (answer) => Promise.resolve(answer).then(resolve, reject), ...ctx });
 });
@@ -93,6 +98,10 @@ async function load(file) {
     process.exit(1);
   });
   if (typeof main?.scheduled === "function" && typeof main !== "function") return withTriggers(main);
+  if (tickListeners.length) {
+    const fetch = main?.fetch?.bind(main) ?? (typeof main === "function" ? main : undefined);
+    return withTriggers({ scheduled: fromTick, fetch });
+  }
   if (typeof main?.fetch === "function") return (request) => main.fetch(request, env, ctx);
   if (typeof main === "function") return (request) => main(request, env, ctx);
   if (listener) return fromEvent;

@@ -8,7 +8,12 @@ from __future__ import annotations
 import os
 import re
 
-VISIBLE = os.environ.get("RUBATO_PATH_PREFIX") == "1"  # from "rubato deploy --path-prefix"
+
+def is_visible() -> bool:
+    return os.environ.get("RUBATO_PATH_PREFIX") == "1"
+
+
+VISIBLE = is_visible()  # from "rubato deploy --path-prefix"
 
 # A path from the root, alone or after a host. Browsers also take /\ for the start of a host.
 LOCATION = re.compile(r"(?P<origin>(?:https?:)?//(?P<host>[^/?#]*))?(?P<path>/(?![/\\]).*)", re.IGNORECASE)
