@@ -13,13 +13,9 @@ var (
 	// fetchHandlerRE matches a module with a fetch handler, as in Cloudflare Workers, Deno, Bun and Hono.
 	fetchHandlerRE = regexp.MustCompile(`(?m)^export\s+default\b|^export\s*\{[^}]*\bas\s+default\b|` +
 		`\baddEventListener\(\s*["']fetch`)
-	// wranglerMainRE matches the line of wrangler.toml and wrangler.jsonc that names the module.
-	wranglerMainRE = regexp.MustCompile(`(?m)^\s*"?main"?\s*[:=]\s*["']([^"']+)["']`)
 	// pythonAppRE matches a WSGI or ASGI application, as in Flask, Django or FastAPI.
 	pythonAppRE = regexp.MustCompile(`(?m)^(?:async\s+)?(?:def\s+)?(app|application)\s*(?:[=(]|:[^=\n]*=)`)
 )
-
-var wranglerFiles = []string{"wrangler.toml", "wrangler.jsonc", "wrangler.json"}
 
 // modules are the usual paths of modules with a fetch handler, the most likely first.
 var modules = []string{
@@ -33,14 +29,8 @@ var pythonPrograms = []string{"app.py", "wsgi.py", "asgi.py", "main.py", "applic
 // application looks for an application in the usual files. A single file can have any name.
 func (a *Artifact) application(names map[string]*zip.File) error {
 	scripts, programs := modules, pythonPrograms
-	for _, file := range wranglerFiles {
-		text, err := source(names[file])
-		if err != nil {
-			return err
-		}
-		if found := wranglerMainRE.FindSubmatch(text); found != nil {
-			scripts = []string{path.Clean(string(found[1]))}
-		}
+	if main := wranglerMain(func(name string) ([]byte, error) { return source(names[name]) }); main != "" {
+		scripts = []string{main}
 	}
 	if len(names) == 1 {
 		for name := range names {

@@ -1,11 +1,8 @@
 package pack
 
 import (
-	"bytes"
 	"io/fs"
 	"os"
-	"path"
-	"path/filepath"
 )
 
 // IgnoreFile is the name of the files that list what is not packed.
@@ -40,15 +37,4 @@ func Files(path string, skip Filter) (map[string]fs.FileInfo, error) {
 		files[m.file] = m.FileInfo
 	}
 	return files, nil
-}
-
-// WranglerMain returns the module that the settings of a Cloudflare Worker name, or "".
-func WranglerMain(dir string) (main string) {
-	for _, name := range wranglerFiles {
-		text, _ := ReadFile(filepath.Join(dir, name), maxSourceBytes) // most projects have none
-		if found := wranglerMainRE.FindSubmatch(bytes.TrimPrefix(text, []byte("\ufeff"))); found != nil {
-			main = path.Clean(string(found[1]))
-		}
-	}
-	return main
 }

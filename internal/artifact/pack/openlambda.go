@@ -20,8 +20,19 @@ type olYAML struct {
 	Others       map[string]yaml.Node `yaml:",inline"`
 }
 
-// openLambda reads an OpenLambda function: f.py with a function f or an application, and the settings in ol.yaml.
 func (a *Artifact) openLambda(names map[string]*zip.File) error {
+	return a.readOpenLambda(names, regexp.MustCompile(`(?m)^def\s+f\s*\(`), pythonAppRE)
+}
+
+// importedOpenLambda accepts an entry point from another module. That is weak evidence, so other kinds come first.
+func (a *Artifact) importedOpenLambda(names map[string]*zip.File) error {
+	const pattern = `(?m)^from\s+\S+\s+import\s*(?:\([^)]*|[^#\n]*)\b%s[ \t]*(?:[,)#\r]|$)|^%[1]s\s*=`
+	binds := func(name string) *regexp.Regexp { return regexp.MustCompile(fmt.Sprintf(pattern, name)) }
+	return a.readOpenLambda(names, binds("f"), binds("app"))
+}
+
+// readOpenLambda reads f.py with a function f or an application, and the settings in ol.yaml.
+func (a *Artifact) readOpenLambda(names map[string]*zip.File, function, application *regexp.Regexp) error {
 	var doc olYAML
 	text, err := source(names["ol.yaml"])
 	if err != nil {
@@ -38,8 +49,8 @@ func (a *Artifact) openLambda(names map[string]*zip.File) error {
 		return err
 	}
 	entry := cmp.Or(doc.Environment["OL_ASGI_ENTRY"], doc.Environment["OL_WSGI_ENTRY"], "f")
-	if entry == "f" && !regexp.MustCompile(`(?m)^def\s+f\s*\(`).Match(text) {
-		if entry = "app"; !pythonAppRE.Match(text) {
+	if entry == "f" && !function.Match(text) {
+		if entry = "app"; !application.Match(text) {
 			return nil
 		}
 	}
@@ -47,6 +58,13 @@ func (a *Artifact) openLambda(names map[string]*zip.File) error {
 	a.Guessed = "an OpenLambda function, " + a.Handler
 	if entry == "f" {
 		a.Concurrency = 1 // it takes one call at a time, so more calls need more sandboxes
+	} else if doc.Environment["OL_ASGI_ENTRY"] == "" {
+		a.warn("OpenLambda calls a WSGI application serially, in the thread that imported it, but Rubato uses a thread " +
+			"for each connection: open SQLite connections in the request, and use --concurrency 1 if it is not thread-safe")
+	}
+	if names[".env"] != nil {
+		a.Expects = append(a.Expects, Expectation{"env-file", "OpenLambda loads .env, but Rubato does not: to set its " +
+			"variables, deploy with --env-file"})
 	}
 	a.reportIgnored(&doc)
 	return nil

@@ -96,7 +96,7 @@ func (a *Artifact) detectServer(z *zip.Reader) (err error) {
 func (a *Artifact) findServer(names map[string]*zip.File) error {
 	kinds := []func(map[string]*zip.File) error{a.openLambda, a.declared}
 	if names[Bootstrap] == nil {
-		kinds = append(kinds, a.application, a.django, a.built, a.packagedApplication)
+		kinds = append(kinds, a.application, a.django, a.built, a.packagedApplication, a.importedOpenLambda)
 	}
 	for _, detect := range kinds {
 		if err := detect(names); err != nil || a.Command != "" || a.Handler != "" {

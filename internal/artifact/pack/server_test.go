@@ -26,6 +26,11 @@ func TestServersSayHowTheyStart(t *testing.T) {
 		{"an application for WSGI", map[string]string{"wsgi.py": "import x\napplication: Any = make()\n"},
 			"", "python3", "wsgi.application"},
 		{"OpenLambda", map[string]string{"f.py": "def f(event): pass"}, "", "python3", "f.f"},
+		{"an imported entry", map[string]string{"f.py": "from a import (\r\n b as f,\r\n)"}, "", "python3", "f.f"},
+		{"an environment before main", map[string]string{
+			"wrangler.jsonc": "{\"env\": {\"test\": {\n\"main\": \"a.js\"}},\n\"main\": \"b.js\"}",
+			"a.js":           "export default app;", "b.js": "export default app;",
+		}, "", "nodejs", "b.js"},
 		{"OpenLambda with other names", map[string]string{
 			"ol.yaml": "environment:\n  OL_ENTRY_FILE: main.py\n  OL_WSGI_ENTRY: site\n", "main.py": "site = make()\n",
 		}, "", "python3", "main.site"},

@@ -11,7 +11,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"time"
+
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
 // timeout limits a build. Its programs are then terminated.
@@ -164,9 +167,29 @@ func Run(ctx context.Context, r Request) (_ *Result, err error) {
 	out := &Result{unlock: w.unlock}
 	if err := m.build(ctx, w, out); err != nil {
 		out.Close()
-		return nil, w.explain(err)
+		return nil, explainOutside(w.Dir, w.explain(err))
 	}
 	return out, nil
+}
+
+var (
+	// parentPathRE matches a JSON string with a path that begins in the parent directory.
+	parentPathRE = regexp.MustCompile(`"(?:\./)?\.\.(?:/[^"\n]{0,200})?"`)
+	// unresolvedRE matches what esbuild, tsc, webpack and Vite say about a missing file.
+	unresolvedRE = regexp.MustCompile(`(?i)resolve|cannot (?:find|read)|not found`)
+)
+
+// explainOutside adds the likely cause to the error of a build that has missed a file.
+func explainOutside(dir string, err error) error {
+	for _, name := range []string{"tsconfig.json", "jsconfig.json"} {
+		text, _ := pack.ReadFile(filepath.Join(dir, name), maxTextBytes) // most projects lack one
+		if found := parentPathRE.Find(text); found != nil && unresolvedRE.MatchString(err.Error()) {
+			return fmt.Errorf("%w\n%s names %s, which is outside the project. The build runs in a copy that has only the "+
+				"project and its workspace packages: make that directory such a package, or build first and deploy the output",
+				err, name, found)
+		}
+	}
+	return err
 }
 
 func exists(parts ...string) bool {

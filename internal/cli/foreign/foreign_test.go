@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
 func TestIgnored(t *testing.T) {
@@ -43,7 +44,7 @@ func FuzzCommentsLeaveStringsAlone(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name string) {
 		name = strings.ToValidUTF8(name, "")
 		quoted, _ := json.Marshal(name)
-		w, err := ParseWrangler("wrangler.jsonc", fmt.Appendf(nil, `{/* " */ "name": %s,}`, quoted))
+		w, err := pack.ParseWrangler("wrangler.jsonc", fmt.Appendf(nil, `{/* " */ "name": %s,}`, quoted))
 		if err != nil || w.Name != name {
 			t.Fatalf("got %+v: %v", w, err)
 		}

@@ -6,7 +6,6 @@ package importer
 import (
 	"cmp"
 	"fmt"
-	"github.com/rubato-faas/rubato/internal/cli/foreign"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,7 +21,7 @@ import (
 const maxSourceBytes = 1 << 20
 
 // sources are the files that Find looks for in a directory, the most likely first.
-var sources = append([]string{"template.yaml", "template.yml", "template.json", "ol.yaml"}, foreign.WranglerFiles...)
+var sources = append([]string{"template.yaml", "template.yml", "template.json", "ol.yaml"}, pack.WranglerFiles...)
 
 // Options are the user's choices.
 type Options struct {
@@ -79,7 +78,7 @@ func Import(file string, o Options) (*Result, error) {
 
 // read tells the kinds of files apart by their names.
 func (a *application) read(name string, content []byte, parameters map[string]string) error {
-	isWorker := slices.Contains(foreign.WranglerFiles, name)
+	isWorker := slices.Contains(pack.WranglerFiles, name)
 	if (isWorker || name == "ol.yaml") && len(parameters) > 0 {
 		return input.Usage("--parameter is only for templates")
 	}

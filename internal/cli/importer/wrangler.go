@@ -7,13 +7,14 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/cli/foreign"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
 // fromWrangler translates the settings of a Cloudflare Worker, without those of its named environments.
 func (a *application) fromWrangler(name string, content []byte) error {
-	w, err := foreign.ParseWrangler(name, content)
+	w, err := pack.ParseWrangler(name, content)
 	if err != nil {
 		return err
 	}

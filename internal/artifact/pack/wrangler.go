@@ -1,0 +1,75 @@
+package pack
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"github.com/BurntSushi/toml"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+// WranglerFiles configure a Cloudflare Worker. The first that exists counts.
+var WranglerFiles = []string{"wrangler.json", "wrangler.jsonc", "wrangler.toml"}
+
+// harmlessInWrangler do not change what a Worker does with a request.
+var harmlessInWrangler = []string{
+	"$schema", "name", "main", "account_id", "compatibility_date", "compatibility_flags", "workers_dev", "preview_urls",
+	"observability", "logpush", "upload_source_maps", "minify", "dev", "send_metrics", "placement", "node_compat",
+	"keep_vars", "usage_model",
+}
+
+// Wrangler has the settings of a Worker.
+type Wrangler struct {
+	Name, Main string
+	Vars       map[string]any
+	Triggers   struct{ Crons []string }
+	// Others are the remaining keys, except the harmless ones, in order.
+	Others []string `json:"-" toml:"-"`
+}
+
+// Both match a JSON string first, so that its content stays.
+var (
+	commentRE   = regexp.MustCompile(`("(?:[^"\\]|\\.)*")|//[^\r\n]*|/\*(?s:.*?)\*/`)
+	lastCommaRE = regexp.MustCompile(`("(?:[^"\\]|\\.)*")|,(\s*[}\]])`)
+)
+
+// ParseWrangler parses TOML or JSON with comments, as the name says.
+func ParseWrangler(name string, content []byte) (*Wrangler, error) {
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // the parser rejects what remains
+	unmarshal := toml.Unmarshal
+	if path.Ext(name) != ".toml" {
+		text = lastCommaRE.ReplaceAll(commentRE.ReplaceAll(text, []byte("$1")), []byte("$1$2"))
+		unmarshal = json.Unmarshal
+	}
+	var w Wrangler
+	var all map[string]any
+	if err := cmp.Or(unmarshal(text, &all), unmarshal(text, &w)); err != nil {
+		return nil, err
+	}
+	w.Others = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(key string) bool {
+		return key == "vars" || key == "triggers" || slices.Contains(harmlessInWrangler, key)
+	})
+	return &w, nil
+}
+
+// WranglerMain returns the module that the settings of a Cloudflare Worker name, or "".
+func WranglerMain(dir string) string {
+	return wranglerMain(func(name string) ([]byte, error) { return ReadFile(filepath.Join(dir, name), maxSourceBytes) })
+}
+
+// wranglerMain ignores a file that it cannot parse. Package foreign warns of that.
+func wranglerMain(read func(name string) ([]byte, error)) string {
+	for _, name := range WranglerFiles {
+		text, _ := read(name) // most projects have none
+		if w, err := ParseWrangler(name, text); err == nil && w.Main != "" {
+			return path.Clean(w.Main)
+		}
+	}
+	return ""
+}
