@@ -107,7 +107,7 @@ type Subscription struct {
 	Revoke func(ctx context.Context, partitions []Partition) []Position
 	// Stored tells Check that the source exists, so the broker may have its session.
 	Stored bool
-	// Subscribed is when this leader last opened these Topics, or zero. Since then the broker must have a position.
+	// Subscribed is when this scheduler last opened these Topics, or zero. Since then the broker must have a position.
 	Subscribed time.Time
 	// OnLoss gets the texts of ReportLoss. It does not block, and may be nil.
 	OnLoss func(text string)

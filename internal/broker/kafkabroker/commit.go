@@ -71,10 +71,12 @@ func (c *consumer) prepare(req *kmsg.OffsetCommitRequest, due map[partitionID]br
 	for _, t := range req.Topics {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
-			if c.currentLocked(due[partitionID{t.Topic, p.Partition}].Partition) == nil {
+			owned := c.currentLocked(due[partitionID{t.Topic, p.Partition}].Partition)
+			if owned == nil {
 				return errMoved
 			}
 			p.Metadata = &c.metadata
+			p.LeaderEpoch = owned.leaderEpoch(p.Offset)
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,6 +60,27 @@ type partition struct {
 	end int64
 	// err is why it cannot be fetched.
 	err error
+	// leaders has the first offset that was received of each of the last maxLeaders leader epochs.
+	leaders []kgo.EpochOffset
+}
+
+const maxLeaders = 16
+
+func (p *partition) noteLeader(r *kgo.Record) {
+	if n := len(p.leaders); n == 0 || p.leaders[n-1].Epoch != r.LeaderEpoch {
+		p.leaders = append(p.leaders[max(n+1-maxLeaders, 0):], kgo.EpochOffset{Epoch: r.LeaderEpoch, Offset: r.Offset})
+	}
+}
+
+// leaderEpoch returns that of the record before an offset, or -1. It is committed with the offset. The next consumer
+// then notices if a new leader has truncated the log, and has given the same offsets to other records.
+func (p *partition) leaderEpoch(next int64) int32 {
+	for _, first := range slices.Backward(p.leaders) {
+		if first.Offset < next && next <= p.received {
+			return first.Epoch
+		}
+	}
+	return -1
 }
 
 // position passes the markers and aborted records that follow the last message, once that is handled.

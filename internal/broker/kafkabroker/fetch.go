@@ -109,6 +109,7 @@ func (c *consumer) enqueue(id partitionID, f *kgo.FetchPartition) {
 	c.skipDeletedLocked(p, min(f.LogStartOffset, f.Records[0].Offset))
 	for _, r := range f.Records {
 		p.received = r.Offset + 1
+		p.noteLeader(r)
 		if !r.Attrs.IsControl() {
 			p.queued = p.received
 			c.queue = append(c.queue, newMessage(p.id, r))

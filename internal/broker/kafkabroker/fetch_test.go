@@ -169,3 +169,15 @@ func TestFetchLimitsFollowCompressionAndBrokers(t *testing.T) {
 	awaitState(t, consumer, broker.State{Unfetched: brokers * batches})
 	brokertest.Expect(t, consumer, slices.Repeat([]string{string(value)}, brokers*batches)...)
 }
+
+func TestCommitsHaveTheLeaderEpochOfTheLastHandledRecord(t *testing.T) {
+	p := partition{received: 14}
+	for i, epoch := range []int32{3, 3, 5, 5} {
+		p.noteLeader(&kgo.Record{Offset: int64(10 + i), LeaderEpoch: epoch})
+	}
+	for next, want := range map[int64]int32{10: -1, 12: 3, 13: 5, 14: 5, 20: -1} {
+		if got := p.leaderEpoch(next); got != want {
+			t.Errorf("offset %d: epoch %d, want %d", next, got, want)
+		}
+	}
+}

@@ -34,7 +34,8 @@ type conn struct {
 	tcp, stream  net.Conn // the same without TLS; both serialize writes
 	in           *bufio.Reader
 	pingInterval time.Duration
-	resumed      bool // the broker had the session
+	expiry       time.Duration // of the session, as the broker has granted it
+	resumed      bool          // the broker had the session
 }
 
 func newConn(tcp, stream net.Conn) *conn {

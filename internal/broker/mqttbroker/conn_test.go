@@ -3,7 +3,9 @@ package mqttbroker
 import (
 	"bufio"
 	"bytes"
+	"net"
 	"testing"
+	"time"
 
 	"github.com/eclipse/paho.golang/packets"
 
@@ -47,4 +49,18 @@ func FuzzRead(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestHandshakeNotesTheGrantedExpiry(t *testing.T) {
+	client, server := net.Pipe()
+	go func() {
+		_, _ = packets.ReadPacket(server)
+		_, _ = (&packets.Connack{Properties: &packets.Properties{SessionExpiryInterval: new(uint32(3600))}}).WriteTo(server)
+	}()
+	c := newConn(client, client)
+	defer c.close()
+	err := c.handshake(&packets.Connect{ProtocolName: "MQTT", ProtocolVersion: 5, Properties: &packets.Properties{}})
+	if err != nil || c.expiry != time.Hour {
+		t.Errorf("expiry %v, %v", c.expiry, err)
+	}
 }

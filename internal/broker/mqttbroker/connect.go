@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// sessionExpiry is how long the broker keeps the session of a consumer that is not connected.
+	// sessionExpiry is how long the broker is asked to keep the session of a consumer that is not connected.
 	sessionExpiry = 30 * 24 * time.Hour
 	// receiveMaximum limits the unacknowledged messages. The broker queues further ones, and drops them at its limit.
 	receiveMaximum = 1 << 15
@@ -120,6 +120,10 @@ func (c *conn) handshake(hello *packets.Connect) error {
 		return rejection("the connection", code, ack.Reason(), ack.Properties)
 	}
 	c.resumed = ack.SessionPresent
+	c.expiry = sessionExpiry
+	if seconds := ack.Properties.SessionExpiryInterval; seconds != nil {
+		c.expiry = time.Duration(*seconds) * time.Second
+	}
 	if seconds := ack.Properties.ServerKeepAlive; seconds != nil && *seconds > 0 {
 		c.pingInterval = min(c.pingInterval, time.Duration(*seconds)*time.Second/2)
 	}

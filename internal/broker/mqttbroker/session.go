@@ -3,6 +3,7 @@ package mqttbroker
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -25,9 +26,14 @@ type session struct {
 // start subscribes also if the broker has the session, because it may have restored an older state.
 func (s *session) start() error {
 	known := s.Filters()
+	advice := "enable its persistence"
+	if s.conn.expiry < sessionExpiry {
+		s.sub.Log.Warn("the MQTT broker shortens the session: a longer outage loses messages", "expiry", s.conn.expiry)
+		advice = fmt.Sprintf("raise its session expiry of %v, and %s", s.conn.expiry, advice)
+	}
 	if !s.conn.resumed && len(known) > 0 {
-		s.sub.ReportLoss("the MQTT broker has lost the source's session, and with it any messages that were not " +
-			"spooled yet: enable its persistence")
+		s.sub.ReportLoss("the MQTT broker has lost the source's session, and with it any messages that were not "+
+			"spooled yet: %s", advice)
 	}
 	if s.conn.resumed && slices.Equal(known, slices.Sorted(slices.Values(s.sub.Topics))) {
 		s.setStatus(nil) // the reply may wait behind more messages than the spool can take

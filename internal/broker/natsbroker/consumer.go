@@ -57,6 +57,7 @@ type consumer struct {
 	// that were received and committed.
 	unacked         []delivery
 	last, committed uint64
+	drops           *dropDetector
 	// pollErr is the error of the latest poll.
 	pollErr error
 }
@@ -67,14 +68,14 @@ type delivery struct {
 	reply    string
 }
 
-func (d Driver) consume(conn *conn, durable jetstream.Consumer) (*consumer, error) {
+func (d Driver) consume(conn *conn, st *stream, durable jetstream.Consumer) (*consumer, error) {
 	info := durable.CachedInfo()
 	c := &consumer{
 		conn: conn, durable: durable, pullSubject: pullPrefix + info.Stream + "." + info.Name,
 		// Two tokens, like the inboxes of requests, whose permission is verified.
 		inbox: conn.nc.NewInbox() + ".pull",
 		batch: cmp.Or(info.Config.MaxRequestBatch, pullMessages), arrived: make(chan struct{}, 1), total: info.NumPending,
-		starts: startsOf(&info.Config),
+		starts: startsOf(&info.Config), drops: newDropDetector(st, info),
 	}
 	sub, err := conn.nc.Subscribe(c.inbox, c.receive)
 	if err != nil {
@@ -148,6 +149,7 @@ func (c *consumer) add(m *nats.Msg) error {
 		return nil
 	}
 	c.last = meta.Sequence.Stream
+	c.drops.received(c.last)
 	if !c.starts.wants(m.Subject, c.last) {
 		return explain(c.conn.nc.Publish(m.Reply, nil))
 	}

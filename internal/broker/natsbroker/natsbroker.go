@@ -54,7 +54,7 @@ func (d Driver) Open(ctx context.Context, s *broker.Subscription) (broker.Consum
 		if err != nil {
 			return err
 		}
-		opened, err = d.consume(c, durable)
+		opened, err = d.consume(c, st, durable)
 		return err
 	})
 	if err != nil {

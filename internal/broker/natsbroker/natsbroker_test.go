@@ -277,6 +277,7 @@ func TestStartsAgainAfterDeletions(t *testing.T) {
 	}
 	must(f.js.CreateStream(t.Context(), f.stream.CachedInfo().Config))
 	f.publish("c")
+	f.sub.Earliest = false
 	brokertest.Expect(t, brokertest.Open(t, driver, f.sub), "c")
 	if len(losses) != 2 || !strings.Contains(losses[0], "consumer") || !strings.Contains(losses[1], "created again") {
 		t.Errorf("losses: %q", losses)
@@ -439,5 +440,21 @@ func TestAddedTopicStartsAtTheEnd(t *testing.T) {
 		brokertest.CommitAfter(t, c, &brokertest.Expect(t, c, "waiting", "new")[1])
 		f.publish("next")
 		brokertest.Expect(t, brokertest.Open(t, driver, f.sub), "next")
+	}
+}
+
+func TestMessagesThatLimitsDropAreReported(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ topic, publishTo, want string }{
+		{"s.>", "s.a", "has lost"}, {"s.a", "s.a", "may have lost"}, {"s.a", "s.other", ""},
+	} {
+		f, reported := setUp(t, jetstream.StreamConfig{MaxMsgs: 3}), ""
+		f.sub.Topics, f.sub.OnLoss = []string{c.topic}, func(text string) { reported += text }
+		brokertest.Open(t, driver, f.sub).Close()
+		f.publishTo(c.publishTo, numbers(10)...)
+		brokertest.Open(t, driver, f.sub).Close()
+		if !strings.Contains(reported, c.want) || strings.Contains(reported, "1 to 7") != (c.want != "") {
+			t.Errorf("%+v: %q", c, reported)
+		}
 	}
 }

@@ -120,17 +120,26 @@ func (st *stream) takeOver(ctx context.Context) (jetstream.Consumer, error) {
 func (st *stream) reportLoss() {
 	switch name := st.info.Config.Name; {
 	case len(st.own) > 0 || st.sub.Subscribed.IsZero():
-	case st.info.Created.After(st.sub.Subscribed):
+	case st.isRecreated():
 		st.sub.ReportLoss("stream %q was deleted and created again", name)
 	case !st.isWorkQueue():
 		st.sub.ReportLoss("the source's consumer in stream %q was deleted, and with it the position", name)
 	}
 }
 
+// isRecreated reports whether the stream is newer than the subscription, which therefore wants all of its messages.
+func (st *stream) isRecreated() bool {
+	return !st.sub.Subscribed.IsZero() && st.info.Created.After(st.sub.Subscribed)
+}
+
 // position returns the first sequence that is not committed, and the newest own consumer, or "".
 func (st *stream) position(ctx context.Context) (start uint64, newest string, err error) {
 	end := st.info.State.LastSeq + 1
-	if len(st.own) == 0 && !st.sub.Earliest {
+	switch {
+	case len(st.own) > 0:
+	case st.sub.Earliest || st.isRecreated():
+		return max(st.info.State.FirstSeq, 1), "", nil
+	default:
 		return end, "", nil
 	}
 	start = 1

@@ -47,6 +47,7 @@ func (c *consumer) poll(detector *lossDetector) error {
 	c.mu.Unlock()
 	ctx, cancel := context.WithTimeout(c.usable, pollTimeout)
 	defer cancel()
+	stream, streamErr := c.drops.stream.Info(ctx)
 	info, err := c.durable.Info(ctx)
 	if isDeleted(err) {
 		return errDeleted
@@ -57,6 +58,9 @@ func (c *consumer) poll(detector *lossDetector) error {
 		return nil
 	}
 	c.total = info.Delivered.Consumer + info.NumPending
+	if streamErr == nil && info.Delivered.Consumer <= c.received { // a message on its way is not lost
+		c.drops.observe(&stream.State, info.NumPending > 0)
+	}
 	return detector.observe(before, info)
 }
 

@@ -26,7 +26,8 @@ func (m *Manager) removalFile(id string) string {
 // startRemoval removes a deleted source from its broker, also after the end of the term or a restart. s may be nil.
 func (m *Manager) startRemoval(r *api.Resource, s *subscription) {
 	if m.deps.Dir != "" {
-		text, _ := json.Marshal(r) // has only strings and numbers
+		_ = os.Remove(m.subscribedFile(r.Source.ID)) // it may never have subscribed
+		text, _ := json.Marshal(r)                   // has only strings and numbers
 		err := os.WriteFile(m.removalFile(r.Source.ID), text, 0o600)
 		if err != nil {
 			m.deps.Log.Warn("the removal of a source from its broker will not continue after a restart", "err", err)

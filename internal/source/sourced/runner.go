@@ -37,9 +37,8 @@ type runner struct {
 	log              *slog.Logger
 	changed          chan struct{} // has a value after wanted has changed
 	// The topics and the time of the last subscription. Only run uses them.
-	subscribedTo []string
-	subscribedAt time.Time
-	lastLoss     atomic.Pointer[loss]
+	subscribed subscribed
+	lastLoss   atomic.Pointer[loss]
 
 	mu       sync.Mutex
 	wanted   definition
@@ -134,8 +133,9 @@ func (r *runner) run(term context.Context) {
 
 // consume runs one consumer. It returns nil if that is no longer wanted.
 func (r *runner) consume(term, ctx context.Context, d *definition, s *subscription) (err error) {
-	if slices.Equal(s.Topics, r.subscribedTo) {
-		s.Subscribed = r.subscribedAt
+	r.loadSubscribed(s.ID)
+	if slices.Equal(s.Topics, r.subscribed.Topics) {
+		s.Subscribed = r.subscribed.At
 	}
 	c := newConsumer(term, r, d, s)
 	defer c.close()
@@ -144,7 +144,7 @@ func (r *runner) consume(term, ctx context.Context, d *definition, s *subscripti
 	if cancel(); err != nil {
 		return err
 	}
-	r.subscribedTo, r.subscribedAt = s.Topics, time.Now()
+	r.saveSubscribed(s)
 	r.mu.Lock()
 	r.applied, r.consumer, r.openErr = *d, c, nil
 	r.history.delivered = []uint64{r.history.counters.Delivered}
