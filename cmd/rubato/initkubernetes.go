@@ -125,7 +125,7 @@ func (o *initOptions) afterRelease(w io.Writer, c *setup.Cluster, name string) e
 		return err
 	}
 	_, err := fmt.Fprintf(w, "The keys are in %s. Install the chart:\n"+
-		"  helm install %s deploy/helm/rubato -n %s --set image=IMAGE\n"+
+		"  helm install %s deploy/helm/rubato -n %s --set image=IMAGE --set settings.peers=true\n"+
 		"Then use the cluster:\n  kubectl -n %[3]s port-forward service/%[2]s 7070 &\n  . %[4]s\n  rubato nodes\n",
 		o.out, name, namespace, filepath.Join(o.out, setup.Client))
 	return err

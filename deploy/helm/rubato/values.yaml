@@ -66,6 +66,8 @@ poolDefaults:
   profile: landlock
   # Hardware class of equally fast nodes. The default is the pool's name.
   class: ""
+  # For a pool on unequal hosts: each node derives its class from its CPU, accelerator and quota instead.
+  deriveClass: false
   # A label such as gpu-a100. Also request the device in resources.
   accelerator: ""
   tags: []

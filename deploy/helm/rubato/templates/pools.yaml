@@ -2,6 +2,7 @@
 {{- if not (kindIs "invalid" $own) }}
 {{- $pool := mergeOverwrite (deepCopy $.Values.poolDefaults) $own }}
 {{- $settings := dict "class" ($pool.class | default $name) }}
+{{- if $pool.deriveClass }}{{ $_ := set $settings "class" "" }}{{ end }}
 {{- with $pool.tags }}{{ $_ := set $settings "tags" . }}{{ end }}
 {{- with $pool.accelerator }}{{ $_ := set $settings "node.node.node.accelerator" . }}{{ end }}
 {{- $workload := dict "root" $ "component" "node" "pool" $name "values" $pool "settings" $settings }}

@@ -7,10 +7,20 @@ resource "aws_security_group" "role" {
   vpc_id      = var.vpc_id
 }
 
-resource "aws_vpc_security_group_ingress_rule" "port" {
-  for_each = merge([for name, p in var.settings.ports : {
-    for network in p.networks : "${name} from ${network}" => merge(p, { network = network })
+# AWS allows 60 inbound rules in a group by default, so there are rules only for the places that have machines here.
+locals {
+  places = distinct(concat(
+    [for name, m in var.settings.machines : m.place if contains(keys(var.machines), name)],
+    [for zone, pool in var.settings.pools : pool.place if contains(keys(var.pools), zone)],
+  ))
+  inbound = merge([for name, p in var.settings.ports : {
+    for network in try(distinct(flatten([for place in local.places : p.by_place[place]])), p.networks) :
+    "${name} from ${network}" => { role = p.role, port = p.port, network = network }
   }]...)
+}
+
+resource "aws_vpc_security_group_ingress_rule" "port" {
+  for_each = local.inbound
 
   security_group_id = aws_security_group.role[each.value.role].id
   description       = each.key

@@ -16,3 +16,8 @@ output "upload" {
     "--secret-binary fileb:///dev/stdin",
   ]))])
 }
+
+output "inbound_rules" {
+  description = "The inbound rules for the ports from settings, by role. AWS allows 60 in a group by default."
+  value       = { for name, rule in local.inbound : rule.role => name... }
+}

@@ -14,13 +14,19 @@ variable "settings" {
     cluster           = string
     health_check_path = optional(string, "/readyz")
     machines = map(object({
+      place      = optional(string, "")
       address    = string
       roles      = set(string)
       control    = optional(bool, false)
       cloud_init = string
     }))
-    pools = map(object({ cloud_init = string }))
-    ports = map(object({ role = string, port = number, networks = list(string) }))
+    pools = map(object({ place = optional(string, ""), cloud_init = string }))
+    ports = map(object({
+      role     = string
+      port     = number
+      networks = list(string)
+      by_place = optional(map(list(string)))
+    }))
   })
   nullable = false
 

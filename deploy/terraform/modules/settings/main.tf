@@ -55,17 +55,22 @@ locals {
     }, local.settings, var.zones[zone].site != "" ? { site = var.zones[zone].site } : null)
   }
 
-  hosts         = { for name, m in var.machines : name => "${m.address}/32" }
-  pool_networks = flatten(values(var.pools))
+  hosts = { for name, m in var.machines : name => "${m.address}/32" }
 
-  from = {
-    all        = concat(values(local.hosts), local.pool_networks)
-    servers    = [for name, m in var.machines : local.hosts[name] if m.server]
-    sites      = [for name, m in var.machines : local.hosts[name] if m.server && local.at[name] != ""]
-    schedulers = [for name, m in var.machines : local.hosts[name] if m.server || contains(m.roles, "scheduler")]
+  # Who connects to the machines of each place. From other places, only their servers do, and only to the hub.
+  members = { for p in local.places : p => { for name, m in var.machines : name => m if local.at[name] == p } }
+  linking = [for name, m in var.machines : local.hosts[name] if m.server && local.at[name] != ""]
+  from = { for p, members in local.members : p => {
+    all = coalescelist(var.cluster_networks, concat(
+      [for name, m in members : local.hosts[name]],
+      flatten([for zone, networks in var.pools : networks if var.zones[zone].site == p]),
+    ))
+    servers    = [for name, m in members : local.hosts[name] if m.server]
+    sites      = p == "" && length(local.linking) > 0 ? coalescelist(var.cluster_networks, local.linking) : []
+    schedulers = [for name, m in members : local.hosts[name] if m.server || contains(m.roles, "scheduler")]
     callers    = var.callers
     monitoring = var.monitoring
-  }
+  } }
 
   own = try(var.settings.ports, {})
   port = merge({

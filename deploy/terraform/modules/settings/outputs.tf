@@ -7,6 +7,7 @@ output "machines" {
   description = "What each machine gets: address, roles, site_yaml and cloud_init (null without package)."
   value = { for name, m in var.machines : name => {
     zone      = m.zone
+    place     = local.at[name]
     address   = m.address
     roles     = setunion(m.roles, m.server ? ["server"] : [])
     control   = local.site_role[local.at[name]] == "control"
@@ -25,6 +26,7 @@ output "machines" {
 output "pools" {
   description = "What each node of a pool gets, by zone."
   value = { for zone, networks in var.pools : zone => {
+    place     = var.zones[zone].site
     site_yaml = yamlencode(local.pool_sites[zone])
     cloud_init = var.package == null ? null : templatefile("${path.module}/cloud-init.yaml.tftpl", merge(local.boot, {
       name       = "pool-${zone}"
@@ -39,7 +41,10 @@ output "pools" {
 
 output "ports" {
   description = "Open TCP ports by purpose: the role that listens, the port, and the networks that may reach it."
-  value       = { for name, p in local.ports : name => merge(p, { networks = distinct(local.from[p.from]) }) }
+  value = { for name, p in local.ports : name => merge(p, {
+    networks = distinct(flatten([for from in local.from : from[p.from]]))
+    by_place = { for place, from in local.from : place => distinct(from[p.from]) }
+  }) }
 }
 
 output "health_check_path" {

@@ -126,6 +126,12 @@ variable "settings" {
   default     = {}
 }
 
+variable "cluster_networks" {
+  description = "Networks that contain all machines and pools. They replace single addresses for NATS, sites and peers."
+  type        = list(string)
+  default     = []
+}
+
 variable "callers" {
   description = "Networks from which functions may be called."
   type        = list(string)

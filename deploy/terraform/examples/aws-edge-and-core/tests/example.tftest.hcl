@@ -19,6 +19,10 @@ run "example" {
     error_message = "Fourteen machines and three pools need certificates."
   }
   assert {
+    condition     = length(module.oregon.inbound_rules.server) == 30 && length(module.los_angeles.inbound_rules.server) == 8
+    error_message = "Only a place's own servers and schedulers need rules: ${jsonencode(module.oregon.inbound_rules)}"
+  }
+  assert {
     condition = alltrue(flatten([for line in split("\n", output.upload) : [
       for file in ["tokens.yaml", "scheduler.creds", "secrets.key", "hub.key"] :
       strcontains(line, "--exclude=${file}") == strcontains(line, "pool-")
