@@ -296,8 +296,8 @@ func (z *Zone) rejectLimited(now time.Time, c *call, code api.Code, message stri
 	}, out)
 }
 
-// mayWarm reports whether f's limits let calls use one more sandbox. A staged version needs one to be checked.
-func (f *function) mayWarm() bool {
+// maxRunning is the lower of the limits of f and its tenant, or math.MaxInt.
+func (f *function) maxRunning() int {
 	most := math.MaxInt
 	if l := f.h.limit; l != nil {
 		most = l.max
@@ -308,6 +308,12 @@ func (f *function) mayWarm() bool {
 	case a != nil && a.Limits.MaxRunning > 0:
 		most = min(most, a.Limits.MaxRunning)
 	}
+	return most
+}
+
+// mayWarm reports whether f's limits let calls use one more sandbox. A staged version needs one to be checked.
+func (f *function) mayWarm() bool {
+	most := f.maxRunning()
 	if f.staged {
 		most = max(most, 1)
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // Two limits ration what versions ask for with api.Function.MinWarm. All versions of a function together get at most
-// their tenant's MaxRunning, the newest first. And tenants share the zone's budget of memory max-min fairly, see
-// api.Restrictions.MinWarmPercent.
+// its own MaxRunning and its tenant's, the newest first. And tenants share the zone's budget of memory max-min fairly,
+// see api.Restrictions.MinWarmPercent.
 
 // budgetInterval is how often the budget is summed up.
 const budgetInterval = time.Second
@@ -71,13 +71,14 @@ func (pw *prewarms) ration(now time.Time) {
 	}
 }
 
-// claims applies the tenants' limits, and returns what remains for each. It omits those that nothing limits.
+// claims applies the limits of concurrency, and returns what remains for each tenant. It omits unlimited ones.
 func (pw *prewarms) claims() (claims []warmClaim) {
 	var versions []*function
 	for _, id := range pw.asking {
 		f := pw.fleet.fns[id]
 		f.withheld = 0
-		if (f.account != nil || pw.budgetMB < math.MaxInt) && f.model == "" && !f.excluded && !f.account.blocked() {
+		limited := f.maxRunning() < math.MaxInt || pw.budgetMB < math.MaxInt
+		if limited && f.model == "" && !f.excluded && !f.account.blocked() {
 			versions = append(versions, f)
 		}
 	}
@@ -92,9 +93,7 @@ func (pw *prewarms) claims() (claims []warmClaim) {
 		if i > 0 && f.name != versions[i-1].name {
 			taken = 0
 		}
-		if a := f.account; a != nil && a.Limits.MaxRunning > 0 {
-			f.withheld = max(taken+f.spec.MinWarm-a.Limits.MaxRunning, 0)
-		}
+		f.withheld = max(taken+f.spec.MinWarm-f.maxRunning(), 0)
 		taken += f.minWarm()
 		claim := &claims[len(claims)-1]
 		claim.versions = append(claim.versions, f)

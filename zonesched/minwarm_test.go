@@ -24,3 +24,15 @@ func TestTenantsShareTheBudgetForMinWarm(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionsShareTheFunctionsLimitForMinWarm(t *testing.T) {
+	b := newBed(t, nil)
+	b.limit(3, func(f *api.Function) { f.Version, f.MinWarm = 2, 2 })
+	aliased := *b.z.fleet.fns["t/f"].spec
+	aliased.Version = 1
+	b.step(&Event{Kind: EvFunctions, Published: []api.Function{aliased}})
+	b.z.prewarms.ration(b.now)
+	if newest, older := b.z.fleet.fns["t/f"].minWarm(), b.z.fleet.fns["t/f@1"].minWarm(); newest != 2 || older != 1 {
+		t.Errorf("%d and %d warm sandboxes, want 2 and 1", newest, older)
+	}
+}

@@ -131,9 +131,9 @@ func TestStartIsMeteredWhileACallWaits(t *testing.T) {
 	}
 }
 
-func TestBlockedTenantsStreamStopsAfterItsTimeout(t *testing.T) {
+func TestBlockedTenantsStreamStopsAfterAGracePeriod(t *testing.T) {
 	b := newBed(t, nil)
-	b.run("i1", "f", func(m *wire.Run) { m.Fn.Timeout = time.Minute })
+	b.run("i1", "f", func(m *wire.Run) { m.Fn.Timeout = 15 * time.Minute })
 	b.step(Event{Kind: EvExecuted, ID: "i1", Sandbox: b.up("f"), Streams: true})
 	stops := func(blocked bool) bool {
 		ev := &Event{Kind: EvRetire, Key: "t/f@1", Epoch: b.n.Epoch(), Blocked: blocked}
@@ -142,6 +142,6 @@ func TestBlockedTenantsStreamStopsAfterItsTimeout(t *testing.T) {
 	early := stops(true)
 	b.now = b.now.Add(2 * time.Minute)
 	if early || stops(false) || !stops(true) {
-		t.Error("want a stop only for a blocked tenant, after the timeout")
+		t.Error("want a stop only for a blocked tenant, after the grace period")
 	}
 }

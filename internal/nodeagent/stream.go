@@ -185,12 +185,13 @@ func (n *Node) retire(now time.Time, fnKey string) {
 	}
 }
 
-// cutStreams stops the streams of a blocked tenant's version that have run for longer than a call may.
+// cutStreams stops the streams of a blocked tenant's version after retireGrace, or after their run timeout.
 func (n *Node) cutStreams(now time.Time, fnKey string, out []Action) []Action {
 	for _, sb := range n.pool.byFunction[fnKey] {
 		for _, slot := range sb.after {
 			id := wire.CallID(slot.m.Call.ID)
-			if s := n.streams[id]; s != nil && !s.exempt && now.After(slot.until()) {
+			overdue := now.After(slot.until()) || now.Sub(sb.retired) >= retireGrace
+			if s := n.streams[id]; s != nil && !s.exempt && overdue {
 				out = append(out, Action{Kind: ActStop, ID: id, Sandbox: sb.id, Outcome: api.OutcomeCanceled})
 			}
 		}
