@@ -217,7 +217,7 @@ ablation: ## turn off each rule of the decision in turn, and print what it gains
 e2e: ## the end-to-end tests only: real processes, real failures
 	$(TEST) $(RACE) ./test/e2e
 
-screenshots: ## retake the screenshots of docs/reference/dashboard.md (needs Chromium and an idle host)
+screenshots: ## retake the screenshots of docs/guides/dashboard.md (needs Chromium and an idle host)
 	@mkdir -p docs/pictures
 	RUBATO_PICTURES=$(abspath docs/pictures) $(GO) test -count=1 -v -tags integration -run Pictures ./test/dashboard
 

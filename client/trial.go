@@ -9,7 +9,7 @@ import (
 
 const trialPath = "/v1/policy/trial"
 
-// StartTrial starts a policy trial; see docs/reference/trials.md. zone "" is the gateway's own. The error is
+// StartTrial starts a policy trial; see docs/guides/trials.md. zone "" is the gateway's own. The error is
 // api.ErrExists if a trial is running there.
 func (c *Client) StartTrial(ctx context.Context, zone string, plan api.TrialPlan) (t api.Trial, err error) {
 	err = c.sendJSON(ctx, request{method: http.MethodPost, path: trialPath + ofZone(zone)}, plan, &t)

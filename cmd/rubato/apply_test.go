@@ -105,8 +105,8 @@ func TestApplySchemaAgreesWithTheParser(t *testing.T) {
 	}
 	const function = "app: a\nfunctions:\n  f:\n    path: f\n    "
 	for text, valid := range map[string]bool{
-		string(mustRead(t, "../../examples/shop/app.yaml")):  true,
-		firstSnippet(t, "reference/applications.md", "yaml"): true,
+		string(mustRead(t, "../../examples/shop/app.yaml")): true,
+		firstSnippet(t, "guides/applications.md", "yaml"):   true,
 
 		function + "public: ${A}\n    min-warm: ${B}\n    share: 0.${B}\nvariables: {A: true, B: 9}": true,
 
@@ -224,7 +224,6 @@ func TestApplicationsGuide(t *testing.T) {
 	writeSources(t, shop, map[string]string{"app.yaml": withPort(string(mustRead(t, filepath.Join(shop, "app.yaml"))))})
 	var script, want string
 	guide := string(mustRead(t, "../../docs/guides/applications.md"))
-	guide += string(mustRead(t, "../../docs/reference/applications.md"))
 	for _, block := range regexp.MustCompile("(?s)```(bash|text)\n(.*?)```").FindAllStringSubmatch(guide, -1) {
 		if block[1] == "bash" {
 			script += withPort(block[2])

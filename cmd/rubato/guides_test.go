@@ -46,12 +46,12 @@ def app(environ, start_response):
 		},
 		"logs": {
 			"app.py", "def handler(event, context):\n    print('working')\n",
-			"rubato deploy report .; rubato invoke report '{}'\n" + firstSnippet(t, "reference/logs.md", "bash"),
+			"rubato deploy report .; rubato invoke report '{}'\n" + firstSnippet(t, "guides/logs.md", "bash"),
 			"working",
 		},
-		"secrets": {"unused", "", firstSnippet(t, "reference/secrets.md", "bash"), "PGPASSWORD=***"},
+		"secrets": {"unused", "", firstSnippet(t, "guides/secrets.md", "bash"), "PGPASSWORD=***"},
 		"destination": {
-			"app.py", firstSnippet(t, "reference/retries.md", "python"),
+			"app.py", firstSnippet(t, "guides/retries.md", "python"),
 			`rubato deploy ship .; echo '[1, 2, 3]' | rubato put response -; printf 'items: '
 			rubato invoke ship '{"responsePayloadRef": {"file": "00-response"}}' --input response`, "items: 3",
 		},

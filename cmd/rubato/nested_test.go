@@ -12,7 +12,7 @@ import (
 func TestNestedCallsRunAsDocumented(t *testing.T) {
 	t.Parallel()
 	needtest.Programs(t, "python3", "node")
-	const page = "reference/nested-calls.md"
+	const page = "guides/nested-calls.md"
 	cmd := exec.CommandContext(t.Context(), "bash", "-euc", firstSnippet(t, page, "bash")+`
 		rubato deploy front ./front --memory 100; rubato functions front
 		rubato deploy front ./front --calls ""; rubato functions front | grep -c "May call" || true

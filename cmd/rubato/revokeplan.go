@@ -21,8 +21,8 @@ import (
 // rotations say what to do about each of setup.Lockout.Exposed.
 var rotations = map[string]string{
 	allinone.FileTokens: `all of admin/tokens.yaml, valid at every gateway: replace them, then "rubato init renew"`,
-	keyring.File:        "admin/secrets.key: see docs/reference/secrets.md",
-	keyring.HubFile:     "admin/hub.key and the AWS secrets of tokens: see docs/reference/revocation.md",
+	keyring.File:        "admin/secrets.key: see docs/guides/secrets.md",
+	keyring.HubFile:     "admin/hub.key and the AWS secrets of tokens: see docs/guides/tokens.md",
 }
 
 // consequences are what stops with a lockout, and what its machines may have seen.

@@ -14,13 +14,13 @@ store:
   models: {replicas: 1}
 http:             # metrics and health checks
   listen: 127.0.0.1:7090
-# Safe defaults for untrusted code: see "Node restrictions" in docs/reference/nodes.md.
+# Safe defaults for untrusted code: see "Node restrictions" in docs/guides/nodes.md.
 # untrusted_tenants: true
 # Devices for functions that request an accelerator (default: all GPUs).
 # accelerator_devices: [/dev/nvidia1, /dev/nvidiactl, /dev/nvidia-uvm*]
 # Extra paths that isolated functions of all tenants can read.
 # shared_paths: [/opt/google/chrome, /etc/krb5.conf]
-# Run all process functions in gVisor: see docs/reference/nodes.md.
+# Run all process functions in gVisor: see docs/guides/nodes.md.
 # gvisor: runsc
 # To serve the models of a server instead of functions: see docs/guides/models.md.
 # attach: {url: "http://gpu1:11434", memory_mb: 24576, parallel: 4}

@@ -38,7 +38,7 @@ gateway:
   # certificates: {/etc/rubato/fn.pem: /etc/rubato/fn.key}
   # trusted_proxies: [10.0.0.0/24] # load balancers whose X-Forwarded-For is trusted
 # Brokers that sources can consume, the same on all schedulers of the zone. See
-# docs/reference/brokers.md.
+# docs/guides/brokers.md.
 # brokers:
 #   - name: plant
 #     kind: mqtt  # mqtt, kafka or nats
@@ -76,7 +76,7 @@ zone:
     max_wait_runs: 10   # expected wait, in run times of the function; at least 5s
     when_late: run      # calls that will miss their deadline on every node: run, forward or refuse
     prewarm_ahead: true     # start sandboxes ahead of predicted and scheduled calls
-    forward_for_speed: true # forward calls to zones that run them faster; see docs/reference/edge.md
+    forward_for_speed: true # forward calls to zones that run them faster; see docs/guides/edge.md
     forward_budget_mb: 0    # MB per day for optional forwards to other sites; 0 is unlimited
     node_timeout: 3s    # time without heartbeats before a node is lost
   drain_timeout: 20s    # time to wait for running calls at shutdown

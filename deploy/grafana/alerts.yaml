@@ -1,4 +1,4 @@
-# Prometheus alerting rules: list this file in rule_files. Runbook: docs/reference/troubleshooting.md#alerts
+# Prometheus alerting rules: list this file in rule_files. Runbook: docs/guides/troubleshooting.md#alerts
 groups:
   - name: rubato
     rules:

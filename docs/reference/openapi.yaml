@@ -14,7 +14,7 @@ info:
     response fields, so ignore unknown ones. Unknown request fields are rejected.
 
 
-    The gateway also serves the AWS Lambda API, which AWS specifies. docs/reference/lambda-api.md lists
+    The gateway also serves the AWS Lambda API, which AWS specifies. docs/guides/lambda-api.md lists
     the supported operations.
 
 servers:
@@ -2530,7 +2530,7 @@ paths:
       operationId: checkPublicHost
       tags: [Operations]
       summary: Check whether a host name belongs to a public function
-      description: For proxies that obtain certificates on demand. See docs/reference/https.md.
+      description: For proxies that obtain certificates on demand. See docs/guides/https.md.
       security: []
       parameters:
         - name: domain

@@ -20,12 +20,12 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 )
 
-// What docs/reference/cluster.md says of TLS makes files with which a scheduler comes to lead, and serves whoever
+// What docs/guides/cluster.md says of TLS makes files with which a scheduler comes to lead, and serves whoever
 // trusts the authority.
 func TestTLSAsDocumented(t *testing.T) {
 	t.Parallel()
 	needtest.Programs(t, "openssl")
-	page, err := os.ReadFile("../../docs/reference/cluster.md")
+	page, err := os.ReadFile("../../docs/guides/cluster.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestTLSAsDocumented(t *testing.T) {
 	_, script, _ := strings.Cut(section, "\n```bash\n")
 	script, _, found := strings.Cut(script, "\n```\n")
 	if !found {
-		t.Fatal("docs/reference/cluster.md has no script below TLS")
+		t.Fatal("docs/guides/cluster.md has no script below TLS")
 	}
 	dir := t.TempDir()
 	run := exec.CommandContext(t.Context(), "bash", "-euc", script)

@@ -32,7 +32,7 @@ const (
 	boardFile   = "../../deploy/grafana/board.json"
 	alertsFile  = "../../deploy/grafana/alerts.yaml"
 	metricsPage = "../../docs/reference/metrics.md"
-	guidePage   = "../../docs/reference/monitoring.md"
+	guidePage   = "../../docs/guides/monitoring.md"
 )
 
 func read(t *testing.T, file string) string {
@@ -104,10 +104,10 @@ func TestMetricsThatAreNamedExist(t *testing.T) {
 			t.Errorf("%s does not describe %s", metricsPage, name)
 		}
 	}
-	page = read(t, "../../docs/reference/troubleshooting.md")
+	page = read(t, "../../docs/guides/troubleshooting.md")
 	for _, m := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(read(t, alertsFile), -1) {
 		if !strings.Contains(page, "`"+m[1]+"`") {
-			t.Errorf("docs/reference/troubleshooting.md does not say what to do about the alert %s", m[1])
+			t.Errorf("docs/guides/troubleshooting.md does not say what to do about the alert %s", m[1])
 		}
 	}
 }

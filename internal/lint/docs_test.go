@@ -70,11 +70,10 @@ var (
 // quotedTitle matches how messages and comments name a section: its title in quotes, "in", and its page.
 var quotedTitle = regexp.MustCompile(`"([A-Z][^"\\\n]*)\\?" in (docs/[\w/-]+\.md)`)
 
-// titles returns the text of a page's headings. That of a section that has moved is a link.
+// titles returns the text of a page's headings.
 func titles(page string) (all []string) {
 	for _, h := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(page, ""), -1) {
-		title, _, _ := strings.Cut(strings.TrimPrefix(h[1], "["), "](")
-		all = append(all, title)
+		all = append(all, h[1])
 	}
 	return all
 }
@@ -144,8 +143,7 @@ func unlistedPages(all tree) (problems []string) {
 	const index = "docs/README.md"
 	listed := all.targets(index)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		moved := strings.Contains(all[name], "This page [has moved]")
-		if manualPage.MatchString(name) && !moved && !slices.Contains(listed, name) {
+		if manualPage.MatchString(name) && !slices.Contains(listed, name) {
 			problems = append(problems, fmt.Sprintf("%s: add a link to %s", index, name))
 		}
 	}
@@ -211,7 +209,6 @@ func TestTheChecksOfDocsCanFail(t *testing.T) {
 		{brokenLinks, "a.go", `"see docs/guides/a.md#limit"`, "no heading"},
 		{brokenLinks, "a.go", `"see \"Limits\" in docs/guides/a.md"`, ""},
 		{brokenLinks, "a.go", `// see "Limit" in docs/guides/a.md`, "no section"},
-		{brokenLinks, "docs/b.md", "## [Old](guides/a.md)\n[a](#old)", ""},
 		{unlistedPages, "docs/README.md", "[a](guides/a.md)", ""},
 		{unlistedPages, "docs/README.md", "", "add a link"},
 		{paraphrases, "README.md", "The gateway Answers.", "use response"},

@@ -1,5 +1,5 @@
 // Package meter counts what tenants use, for billing. It is pure: no goroutines, clock, I/O or locks. Package
-// usagestore stores its ledgers, and docs/reference/usage.md says what counts and what a failure can lose.
+// usagestore stores its ledgers, and docs/guides/usage.md says what counts and what a failure can lose.
 //
 // A node counts its executions in a Tally, since only it sees each of them exactly once. Its Outbox cuts the counts
 // into numbered batches, and keeps each until the zone's leader has stored it. The leader adds them to the month's

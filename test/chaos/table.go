@@ -12,7 +12,7 @@ type row struct {
 	*verdict
 }
 
-// table writes what callers saw. docs/evidence/failures.md summarizes it.
+// table writes what callers saw. docs/evidence/measurements.md summarizes it.
 func table(rows []row) string {
 	var b strings.Builder
 	b.WriteString("| fault | calls with a key | failed | other calls | failed | p50 | p99 | other zones | failed |\n")

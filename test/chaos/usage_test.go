@@ -19,7 +19,7 @@ import (
 var usagePoller = polltest.Poller{Interval: 200 * time.Millisecond}
 
 // checkUsage compares the usage of each zone with the function's own count, after the load has ended. The bound is that
-// of docs/reference/usage.md: only a node's crash loses any, and nothing counts twice.
+// of docs/guides/usage.md: only a node's crash loses any, and nothing counts twice.
 func checkUsage(t *testing.T, l *load) {
 	t.Helper()
 	runs, err := readLedger(l.c.ledger())

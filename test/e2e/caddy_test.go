@@ -27,7 +27,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
-const httpsGuide = "../../docs/reference/https.md"
+const httpsGuide = "../../docs/guides/https.md"
 
 // The guide's files and commands work with a real Caddy and its internal CA, on loopback.
 func TestCompatCaddyGuide(t *testing.T) {

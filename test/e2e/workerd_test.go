@@ -17,7 +17,7 @@ import (
 // The manual's files and commands deploy a Worker on the real workerd.
 func TestCompatWorkerdGuide(t *testing.T) {
 	needtest.Programs(t, "npm", "curl")
-	guide, err := os.ReadFile("../../docs/reference/web.md")
+	guide, err := os.ReadFile("../../docs/guides/web.md")
 	if err != nil {
 		t.Fatal(err)
 	}

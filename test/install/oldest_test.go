@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// docs/reference/cluster.md also works with the oldest NATS server that it allows, and with an etcd as old as those of
+// docs/guides/cluster.md also works with the oldest NATS server that it allows, and with an etcd as old as those of
 // distributions.
 func TestCompatOldestServers(t *testing.T) {
 	dir, err := filepath.Abs("../../.cache/compat/servers")

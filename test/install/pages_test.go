@@ -25,14 +25,14 @@ func namespaces(t *testing.T) []string {
 	return flags
 }
 
-// docs/reference/cluster.md builds the servers, starts a cluster of eleven daemons, uses it, restarts each daemon and
+// docs/guides/cluster.md builds the servers, starts a cluster of eleven daemons, uses it, restarts each daemon and
 // stops all.
 // Its ports are free in a network namespace of its own.
 func TestIntegrationSeparateDaemonsAsDocumented(t *testing.T) {
-	separateDaemons(t, doctest.Blocks(t, "../../docs/reference/cluster.md")["top-1"])
+	separateDaemons(t, doctest.Blocks(t, "../../docs/guides/cluster.md")["top-1"])
 }
 
-// separateDaemons follows docs/reference/cluster.md. The script install puts nats-server and etcd into PATH.
+// separateDaemons follows docs/guides/cluster.md. The script install puts nats-server and etcd into PATH.
 func separateDaemons(t *testing.T, install string) {
 	own := namespaces(t)
 	t.Parallel()
@@ -41,13 +41,13 @@ func separateDaemons(t *testing.T, install string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, script := doctest.Blocks(t, "../../docs/reference/cluster.md"), install
+	page, script := doctest.Blocks(t, "../../docs/guides/cluster.md"), install
 	for _, name := range []string{
 		"configure-1", "start-1", "use-1", "rolling-restart-1",
 		"add-a-node,-a-scheduler-or-a-zone-1", "stop-1",
 	} {
 		if page[name] == "" {
-			t.Fatalf("docs/reference/cluster.md has no block %s", name)
+			t.Fatalf("docs/guides/cluster.md has no block %s", name)
 		}
 		script += page[name]
 	}
@@ -82,6 +82,11 @@ func TestIntegrationRegionsAsDocumented(t *testing.T) {
 func TestIntegrationRolloutsAsDocumented(t *testing.T) {
 	t.Parallel()
 	trySites(t, "rollouts.md", "--regions 2")
+}
+
+func TestIntegrationChaosAsDocumented(t *testing.T) {
+	t.Parallel()
+	trySites(t, "chaos.md", "--regions 2", "try-it-2")
 }
 
 func TestIntegrationScaleAsDocumented(t *testing.T) {

@@ -8,7 +8,7 @@ imagePullSecrets: []
 # Settings for all pods, by their flags' names: {log.format: json, models.callers: [alice]}.
 settings: {}
 
-# Brokers that sources can consume, by name. See docs/reference/brokers.md. The Secrets must exist.
+# Brokers that sources can consume, by name. See docs/guides/brokers.md. The Secrets must exist.
 brokers: {}
 #  plant:
 #    kind: mqtt # mqtt, kafka or nats

@@ -27,7 +27,7 @@ func (c *checker) pending(r *report.Report) {
 		} else {
 			c.add(severityWarning, "zone "+r.Zone, what+"; the last attempt failed: "+p.Error,
 				"The scheduler retries. If this persists, check the link to the hub and the free space of the site's "+
-					"object store, and see \"Slow links\" in docs/reference/edge.md. "+untilCopied)
+					"object store, and see \"Slow links\" in docs/guides/edge.md. "+untilCopied)
 		}
 	}
 	if more := len(r.Pending) - maxPending; more > 0 {

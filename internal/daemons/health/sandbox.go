@@ -26,7 +26,7 @@ func SandboxRemarks(s Sandboxes) []wire.Remark {
 }
 
 func sandboxRemarks(s Sandboxes, root fs.FS, uid int) (out []wire.Remark) {
-	see := func(section string) string { return `See "` + section + `" in docs/reference/troubleshooting.md.` }
+	see := func(section string) string { return `See "` + section + `" in docs/guides/troubleshooting.md.` }
 	level, _, hasCgroups := strings.Cut(s.Isolation(), ",")
 	if why := s.Unprotected(); why != nil {
 		fix := see("Functions are not isolated")

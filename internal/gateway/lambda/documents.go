@@ -129,7 +129,7 @@ func (s *settings) apply(f *api.Function) error {
 	var errs []error
 	reject := func(set bool, what string) {
 		if set {
-			errs = append(errs, fmt.Errorf("%w: %s is not supported (docs/reference/lambda-api.md)", api.ErrInvalid,
+			errs = append(errs, fmt.Errorf("%w: %s is not supported (docs/guides/lambda-api.md)", api.ErrInvalid,
 				what))
 		}
 	}

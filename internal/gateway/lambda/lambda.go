@@ -1,5 +1,5 @@
 // Package lambda serves the API of AWS Lambda on a gateway: its routes, signatures, documents and errors.
-// docs/reference/lambda-api.md lists the operations. Limits, calls and deployments are those of package gateway. The
+// docs/guides/lambda-api.md lists the operations. Limits, calls and deployments are those of package gateway. The
 // handler is safe for concurrent use.
 package lambda
 
@@ -116,7 +116,7 @@ func routes(m *manage.API, auth *signatures) (mux *http.ServeMux, unknown http.H
 
 func unknownOperation(r *request) (any, error) {
 	return nil, awsError{http.StatusNotFound, "UnknownOperationException", fmt.Errorf(
-		"%w: this gateway has no operation %s %s (docs/reference/lambda-api.md lists what it has)",
+		"%w: this gateway has no operation %s %s (docs/guides/lambda-api.md lists what it has)",
 		api.ErrInvalid, r.Method, r.URL.Path,
 	)}
 }

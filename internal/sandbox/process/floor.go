@@ -9,7 +9,7 @@ import (
 
 // reaches fails if this machine cannot isolate functions as its operator demands.
 func (i *isolation) reaches(want *api.Restrictions) error {
-	const fix = `See "Functions are not isolated" in docs/reference/troubleshooting.md`
+	const fix = `See "Functions are not isolated" in docs/guides/troubleshooting.md`
 	switch {
 	case want == nil:
 		return nil
