@@ -100,7 +100,7 @@ func (c *Command) unixMs() int64 {
 func (c *Catalog) stepRollout(index uint64, cmd *Command) Result {
 	e := c.get(FunctionEntry, cmd.Tenant+"/"+cmd.Name)
 	if e == nil {
-		return reject(api.CodeNotFound, "function %s/%s", cmd.Tenant, cmd.Name)
+		return reject(api.CodeNotFound, "no function %q", cmd.Name)
 	}
 	old, step := e.Function, cmd.Step
 	if old.hasTaken(step) {

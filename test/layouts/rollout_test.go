@@ -162,4 +162,10 @@ functions:
 	t.Log(eu.do("apply --var MODE=good", "finished", "done: create schedule late"))
 	eu.do("rollback --app store")
 	us.see("invoke nightly", "stable")
+
+	watcher = eu.begin("apply --var MODE=good --bake 1h")
+	eu.do("delete nightly")
+	if err := watcher.Wait(); watcher.ProcessState.ExitCode() != 3 || strings.Contains(eu.do("rollout"), "till") {
+		t.Errorf("the rest of an application goes on without a deleted function: %v", err)
+	}
 }

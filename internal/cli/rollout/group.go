@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -77,7 +78,7 @@ func (g *Group) Poll(ctx context.Context) error {
 		f, err := g.Cluster.FunctionZones(limited, r.Function)
 		cancel()
 		switch {
-		case err != nil && !errors.Is(err, api.ErrNotFound):
+		case err != nil && !isDeleted(err):
 			return err
 		case f.Rollout != nil && f.Rollout.Candidate == r.Candidate:
 			g.Rollouts[i] = *f.Rollout
@@ -226,7 +227,7 @@ func (g *Group) take(ctx context.Context, step api.RolloutStep) error {
 		limited, cancel := context.WithTimeout(ctx, requestTimeout)
 		err := g.Cluster.StepRollout(limited, r.Function, step)
 		cancel()
-		over := errors.Is(err, api.ErrNotFound) || errors.Is(err, api.ErrPrecondition)
+		over := isDeleted(err) || errors.Is(err, api.ErrPrecondition)
 		if over && step.Action == api.RolloutAbort { // the other functions must still return
 			fmt.Fprintf(g.Progress, "warning: %v\n", err)
 		} else if err != nil {
@@ -234,4 +235,9 @@ func (g *Group) take(ctx context.Context, step api.RolloutStep) error {
 		}
 	}
 	return nil
+}
+
+// isDeleted tells a missing function from a missing route, which is what a gateway of 0.7.0 reports.
+func isDeleted(err error) bool {
+	return errors.Is(err, api.ErrNotFound) && strings.Contains(err.Error(), "no function")
 }
