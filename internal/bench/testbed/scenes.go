@@ -40,7 +40,7 @@ var scenes = []scene{
 		name: "input-small", about: "SQL on small shards that are inputs", rate: 50, cacheMiB: 16,
 		draw: func(p *planner) job { return p.onSmallShard(inputFunction) },
 	},
-	{name: "slow-node", about: "logins while a node turns slow", draw: (*planner).login, rate: 30, slowNode: true},
+	{name: "slow-node", about: "logins while a node turns slow", draw: (*planner).login, rate: 10, slowNode: true},
 	{
 		name: "thumb", about: "thumbnails of new photos", draw: (*planner).thumb, rate: 8,
 		links: []float64{15, 100, 30, 50},
