@@ -118,7 +118,8 @@ programs: tools ## the part of make integration that uses the commands, packages
 	$(GO) test -run '^$$' -bench LargeZone -benchtime 1x ./zonesched
 
 # Of the tests that build earlier releases, only those of the previous one. The stored data of all releases is tested.
-programs-short: SKIP = |^TestIntegration(Bench|Docs|Old|FunctionsSeeTheSameAfterOlder)|^TestScriptsOfBenchmarks$$
+WITH_OLD_SITES = |^TestBadVersionsReachOneWave|^TestOneApplicationServesAllShops
+programs-short: SKIP = |^TestIntegration(Bench|Docs|Old|FunctionsSeeTheSameAfterOlder)|^TestScriptsOfBenchmarks$$$(WITH_OLD_SITES)
 programs-short: ## make programs without benchmarks, packages, frameworks, guides, older releases and the browser
 	$(call test-rest,$(filter-out ./internal/bench,$(PROGRAMS)))
 

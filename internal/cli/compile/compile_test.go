@@ -4,6 +4,7 @@ package compile
 
 import (
 	"context"
+	"errors"
 	"io"
 	"maps"
 	"os"
@@ -295,5 +296,17 @@ func TestGoWithALocalModule(t *testing.T) {
 	got, err := exec.CommandContext(t.Context(), filepath.Join(out.Path, "bootstrap")).CombinedOutput()
 	if string(got) != "hello" {
 		t.Errorf("it prints %s: %v", got, err)
+	}
+}
+
+func TestAPathOutsideTheProjectIsNamed(t *testing.T) {
+	dir, settings := t.TempDir(), `{"compilerOptions": {"paths": {"@libs/*": ["../libs/*"]}}}`
+	if err := os.WriteFile(filepath.Join(dir, "tsconfig.json"), []byte(settings), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for message, named := range map[string]bool{`Could not resolve "@libs/tax"`: true, `Expected ";"`: false} {
+		if err := explainOutside(dir, errors.New(message)); strings.Contains(err.Error(), "../libs/*") != named {
+			t.Error(err)
+		}
 	}
 }

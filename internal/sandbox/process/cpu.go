@@ -115,9 +115,7 @@ func (c *cpuAccounts) setIdle(b *box, idle bool) {
 	}
 }
 
-// rebalance divides each tenant's weight again. A sandbox uses its weight only while it wants a core, so one that
-// mostly waits must take little from the others. Those that always want a core get CPU time in proportion to their
-// memory. So the tenant's highest CPU time per MB stands for "always", and each sandbox is measured against that.
+// rebalance divides each tenant's weight again.
 func (c *cpuAccounts) rebalance() {
 	if !c.fair {
 		return
@@ -125,6 +123,16 @@ func (c *cpuAccounts) rebalance() {
 	used := c.read(func(a *cpuAccount) bool { return !a.idle })
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.measureLocked(used)
+	for b := range c.open {
+		c.weighLocked(b)
+	}
+}
+
+// measureLocked sets computingMB. A sandbox uses its weight only while it wants a core, so one that mostly waits must
+// take little from the others. Those that always want a core get CPU time in proportion to their memory. So the
+// tenant's highest CPU time per MB stands for "always", and each sandbox is measured against that.
+func (c *cpuAccounts) measureLocked(used map[*box]time.Duration) {
 	mostPerMB := map[string]float64{} // by tenant
 	for b, a := range c.open {
 		mostPerMB[b.fn.Tenant] = max(mostPerMB[b.fn.Tenant], float64(used[b]-a.checked)/float64(max(b.fn.MemoryMB, 1)))
@@ -137,9 +145,6 @@ func (c *cpuAccounts) rebalance() {
 			a.computingMB = int(math.Round(float64(recent) / mostPerMB[b.fn.Tenant]))
 			c.computingMB[b.fn.Tenant] += a.computingMB
 		}
-	}
-	for b := range c.open {
-		c.weighLocked(b)
 	}
 }
 

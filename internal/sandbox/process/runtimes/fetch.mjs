@@ -38,7 +38,8 @@ globalThis.addEventListener = (kind, listen) => {
   if (kind === "fetch") listener = listen;
   if (kind === "scheduled") tickListeners.push(listen);
 };
-const fromTick = (tick, _, { waitUntil }) => Promise.all(tickListeners.map((listen) => listen({ ...tick, waitUntil })));
+const fromTick = (tick, _, { waitUntil }) =>
+  Promise.all(tickListeners.map((listen) => listen({ ...tick, waitUntil })));
 const fromEvent = (request) => new Promise((resolve, reject) => {
   listener({ request, respondWith: (answer) => Promise.resolve(answer).then(resolve, reject), ...ctx });
 });

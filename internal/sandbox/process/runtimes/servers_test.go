@@ -373,3 +373,17 @@ func TestWorkersRunOnNodeWithoutModuleDetection(t *testing.T) {
 	c.send("GET /", "")
 	c.expect("200 hello")
 }
+
+func TestATickReachesAWorkersListener(t *testing.T) {
+	t.Parallel()
+	c := start(t, "nodejs", "listeners.mjs").dial(t)
+	const tick = "POST /cdn-cgi/handler/scheduled?cron=daily HTTP/1.1\r\nHost: localhost\r\n%s\r\n"
+	_, err := fmt.Fprintf(c, tick, "X-Forwarded-For: 192.0.2.1\r\n") // a visitor
+	must(t, err)
+	c.expect("200 none")
+	_, err = fmt.Fprintf(c, tick, "")
+	must(t, err)
+	c.expect("204 ")
+	c.send("GET /", "")
+	c.expect("200 daily")
+}
