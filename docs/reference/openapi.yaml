@@ -395,7 +395,7 @@ paths:
     get:
       operationId: retrieveModel
       tags: [Models]
-      summary: Get one of these models
+      summary: Get a model
       parameters:
         - {name: model, in: path, required: true, description: May contain slashes., schema: {type: string}}
       responses:

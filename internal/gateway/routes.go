@@ -92,7 +92,7 @@ func (g *Gateway) register() {
 	// Without a route for /v1/objects, the mux would redirect it to /v1/objects/, an object with an empty key.
 	for _, rest := range []string{"/", "/v1/objects"} {
 		g.mux.HandleFunc(rest, func(w http.ResponseWriter, r *http.Request) {
-			writeRouteError(w, r, fmt.Errorf("%w: no route %s %s (docs/reference/http.md lists them)",
+			writeRouteError(w, r, fmt.Errorf("%w: no route %s %s (docs/reference/routes.md lists them)",
 				api.ErrNotFound, r.Method, r.URL.Path))
 		})
 	}
