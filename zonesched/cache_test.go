@@ -55,3 +55,22 @@ func TestCostOfEvictedObjects(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEvictionIsNoCheaperBehindAFastLink(t *testing.T) {
+	const mb = 1 << 20
+	b := newBed(t, nil)
+	for i, name := range []string{"slow", "fast"} {
+		hb := b.report(name, 2, 1, api.Object{Key: "t/x", Bytes: 10 * mb})
+		hb.LinkMbps = 30
+		if i > 0 {
+			hb.LinkMbps = 90
+		}
+		hb.CacheMax, hb.CacheBytes = 10*mb, 10*mb
+		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+	}
+	b.step(&Event{Kind: EvTick})
+	cost := func(name string) float64 { return b.z.fleet.evictObjectsMs(b.z.fleet.byName[name], 10*mb) }
+	if slow, fast := cost("slow"), cost("fast"); slow <= 0 || fast != slow {
+		t.Errorf("it costs %v ms behind the slow link, and %v ms behind the fast one", slow, fast)
+	}
+}

@@ -86,3 +86,23 @@ func TestIntegrationOverviewShowsWhatVisitorsGet(t *testing.T) {
 		await until(() => [...document.querySelectorAll(".calls tbody tr")]
 			.some(row => /succeeded/.test(row.innerText) && row.innerText.includes("GET /prices")));`)
 }
+
+func TestIntegrationAFunctionsPageShowsItsRollout(t *testing.T) {
+	t.Parallel()
+	w := start(t, func(o *daemons.Options) { o.Zones, o.Nodes, o.Coordinators = o.Zones[:1], 1, 1 })
+	w.deploy(t, "orders", []byte("#!/proc/self/exe flaky\n"), "")
+	f, err := w.client.Function(t.Context(), "orders")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.WithRollout = &api.RolloutPlan{Waves: []api.Wave{{Name: "<b>first", Zones: []string{"edge"}}, {Name: "100%"}}}
+	if _, err := w.client.Deploy(t.Context(), f, ""); err != nil {
+		t.Fatal(err)
+	}
+	order := client.Invocation{Function: "orders", Payload: []byte(`{"stock": 1}`)}
+	if _, err := w.client.Invoke(t.Context(), order); err != nil {
+		t.Fatal(err)
+	}
+	w.open(t, "function?name=orders")("the wave, and the calls of the candidate", `
+		await until(() => /Rollout of version 2\s+wave 1 of 2: <b>first/.test(text()) && /0 of 1 call of/.test(text()));`)
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"testing"
 
@@ -77,4 +78,34 @@ func farAhead(t *testing.T, s *Scenario, rivals []string, seed uint64) (ahead []
 		}
 	}
 	return ahead
+}
+
+// A random search has found these workloads. Each limit is well below what Rubato reaches without the rule for it.
+func TestWorkloadsThatWereLost(t *testing.T) {
+	t.Parallel()
+	latency := func(r Row) float64 { return r.MeanMs }
+	downloads := func(r Row) float64 { return float64(r.FetchedBytes) }
+	for _, c := range []struct {
+		name    string
+		measure func(Row) float64
+		limit   float64 // relative to least-loaded
+	}{
+		{"few-cores-launch", latency, 0.5},
+		{"few-cores-step", latency, 0.5},
+		{"few-cores-tail", latency, 1.08},
+		{"cached-input", downloads, 0.4},
+	} {
+		text, err := os.ReadFile("../../../scenarios/ablation/" + c.name + ".yaml")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := Compare(t.Context(), read(t, string(text)), policies(t, "rubato", "least-loaded"), []uint64{1, 2, 3}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rows, _ := Overall(r)
+		if ratio := c.measure(rows[0]) / c.measure(rows[1]); ratio > c.limit {
+			t.Errorf("%s: %.2f times least-loaded, want at most %v", c.name, ratio, c.limit)
+		}
+	}
 }
