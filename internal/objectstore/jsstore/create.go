@@ -65,9 +65,8 @@ func (s *Store) Create(ctx context.Context, key string, r io.Reader) (_ objectst
 	if err != nil {
 		return objectstore.Info{}, wrap("create", key, err)
 	}
-	if err := s.stream.Purge(ctx, jetstream.WithPurgeSubject(s.metaSubject(temporary))); err != nil {
-		return objectstore.Info{}, wrap("create", key, err)
-	}
+	// The object is stored, also if its temporary key remains.
+	_ = s.purge(context.WithoutCancel(ctx), jetstream.WithPurgeSubject(s.metaSubject(temporary)))
 	return info(oi)
 }
 

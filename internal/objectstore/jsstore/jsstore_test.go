@@ -67,6 +67,22 @@ func TestConfigFaultsAllAtOnce(t *testing.T) {
 	}
 }
 
+func TestCreateSucceedsIfItsCleanupTimesOut(t *testing.T) {
+	t.Parallel()
+	for timeouts, wantKeys := range map[int]int{1: 1, 100: 2} { // the second key is the temporary one
+		s := open(t, natstest.JetStream(t), nil)
+		s.TimeOutPurges(timeouts)
+		if _, err := s.Create(t.Context(), "k", strings.NewReader("x")); err != nil {
+			t.Fatalf("%d timeouts: %v", timeouts, err)
+		}
+		keys := 0
+		err := s.Each(t.Context(), "", func(objectstore.Info) { keys++ })
+		if err != nil || keys != wantKeys {
+			t.Errorf("%d timeouts: %d keys, error %v; want %d keys", timeouts, keys, err, wantKeys)
+		}
+	}
+}
+
 func TestTwoPartiesOpenOneBucket(t *testing.T) {
 	t.Parallel()
 	js := natstest.JetStream(t)
