@@ -4,6 +4,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/internal/base/ops"
@@ -37,11 +38,19 @@ func (c *Config) followAddress() string {
 		c.Listen = defaultAddress
 		return all
 	}
-	sharesHost := ip.IsLoopback() || !canListen(at(all, c.Ports.Gateway)) // with other machines of a trial
+	// In a trial, other machines run on the same host, and need the same port at their addresses. They may start later.
+	sharesHost := ip.IsLoopback() || slices.ContainsFunc(c.Hub, isOnThisHost) || !canListen(at(all, c.Ports.Gateway))
 	if sharesHost {
 		return c.Listen
 	}
 	return all
+}
+
+// isOnThisHost reports whether HOST:PORT has an IP address of this host. Loopback does not count: it may be a tunnel.
+func isOnThisHost(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	ip := net.ParseIP(host)
+	return ip != nil && !ip.IsLoopback() && canListen(at(host, 0))
 }
 
 func canListen(address string) bool {

@@ -63,8 +63,9 @@ ip address add 10.1.0.1/32 dev lo
 . /mnt/edge-set-up-a-site-1.sh | tee site.txt
 stop
 sed -n 's/^  \(scp.*\) &&$/\1/p' site.txt | sh -e
-for m in 10.0.0.1 10.0.0.2 10.0.0.3; do ssh root@$m systemctl enable --now rubato; done
 (cd rubato-cluster && sh -e /mnt/edge-set-up-a-site-2.sh)
+ready https://10.1.0.1:7070/healthz # the site starts first, and must leave the hub's addresses free
+for m in 10.0.0.1 10.0.0.2 10.0.0.3; do ssh root@$m systemctl enable --now rubato; done
 ready https://10.0.0.1:7070/readyz https://10.0.0.2:7070/readyz https://10.0.0.3:7070/readyz https://10.1.0.1:7070/readyz
 timeout 60 sh -c 'until rubato zones | grep -q "^shop .* live .* main "; do sleep .1; done'
 block edge-set-up-a-site-3.sh '"total":'
