@@ -75,7 +75,7 @@ Flags take precedence over environment variables.
 |---|---|
 | ~RUBATO_SERVER~ | ~--server~, except for ~rubato bench invoke~ |
 | ~RUBATO_TOKEN~ | ~--token~ |
-| ~RUBATO_TOKEN_COMMAND~ | Without a token: a command that [prints one](tokens.md#use-an-id-token) |
+| ~RUBATO_TOKEN_COMMAND~ | Without a token: a command that [prints one](../guides/tokens.md#use-an-id-token) |
 | ~RUBATO_TENANT~ | ~--tenant~ |
 | ~RUBATO_CA~ | ~--ca~ |
 | ~RUBATO_SITE_*~, ~RUBATO_GLOBAL_*~, ~RUBATO_ZONE_*~, ~RUBATO_NODE_*~ | The [settings](settings.md) of that daemon |
