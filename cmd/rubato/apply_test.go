@@ -65,12 +65,14 @@ func TestApplyHasAKeyForEveryFlag(t *testing.T) {
 		t.Fatal(err)
 	}
 	root := newRoot(func(string) string { return "" })
+	// A rollout covers the whole application, so its flags are no keys of a function.
+	notOfFunctions := []string{"reset", "waves", "bake", "wave-timeout", "ignore-zone"}
 	for _, c := range []struct {
 		command, section, argument string
 		keys                       map[string]any
 		without                    []string
 	}{
-		{"deploy", "functions", "path", schema.Properties.Functions.AdditionalProperties.Properties, []string{"reset"}},
+		{"deploy", "functions", "path", schema.Properties.Functions.AdditionalProperties.Properties, notOfFunctions},
 		{"schedule add", "schedules", "cron", schema.Properties.Schedules.AdditionalProperties.Properties, nil},
 		{"source add", "sources", "topics", schema.Properties.Sources.AdditionalProperties.Properties, []string{"paused"}},
 	} {

@@ -66,8 +66,8 @@ func (m *machine) begin(command string) *exec.Cmd {
 	return cmd
 }
 
+// It is not parallel: with the race detector, its seven machines under load need two cores for themselves.
 func TestBadVersionsReachOneWave(t *testing.T) {
-	t.Parallel()
 	c := newCluster(t, "eu", "us")
 	hub, eu, us := c.machines["hub"], c.machines["eu"], c.machines["us"]
 	c.start()
