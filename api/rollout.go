@@ -41,6 +41,9 @@ func (p *RolloutPlan) Validate() error {
 	}
 	zones, longest := slices.Clone(p.Ignored), len(p.App)
 	for _, w := range p.Waves {
+		if slices.ContainsFunc(w.Zones, IsZonePattern) {
+			return fmt.Errorf("%w: rollout: wave %q: want the names of its zones, not patterns", ErrInvalid, clip(w.Name))
+		}
 		zones = append(zones, w.Zones...)
 		longest = max(longest, len(w.Name))
 	}

@@ -106,8 +106,8 @@ func (c *startCheck) run(ctx context.Context) (skipped string, err error) {
 
 func (c *startCheck) stage(ctx context.Context) error {
 	if c.wave != nil {
-		zones := c.zones.admin.Hosting(append(c.otherZones(ctx), c.zones.own), c.f.Tenant)
-		return c.stageIn(ctx, fanout.Only(zones...).Among(c.wave).Names, c.started)
+		zones := c.zones.admin.Hosting(c.wave, c.f.Tenant)
+		return c.stageIn(ctx, fanout.Only(zones...).Among(c.sites).Names, c.started)
 	}
 	zones := []string{c.zones.own}
 	if c.f.MinWarm == 0 {
@@ -264,7 +264,7 @@ func (c *startCheck) whySkipped() string {
 	asked := slices.Concat([]string{c.zones.own}, slices.Sorted(maps.Keys(c.views)))
 	zones := fanout.Only(asked...).Among(c.sites).Among(c.wave).Names
 	if len(zones) == 0 && c.wave != nil {
-		return "no zone of the first wave is online"
+		return "the function may run in no zone of the first wave"
 	}
 	if len(zones) == 0 {
 		return "no zone matches " + strings.Join(c.sites, " or ")

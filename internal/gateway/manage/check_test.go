@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -77,5 +78,20 @@ func TestStartCheckAcrossZones(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestStartCheckOfAWaveNeedsNoCoordinator(t *testing.T) {
+	client := admintest.New("test", func(to, kind, _ string) (string, error) {
+		if to != "far" || kind != "stage" {
+			return "", api.ErrDeadline
+		}
+		return `{"state": "failed", "reason": "why", "node": "n"}`, nil
+	})
+	check := newStartCheck(zones{admin: client, own: "test"}, &api.Function{Name: "g"}, nil, checkMode{on: true})
+	check.wave = []string{"far"}
+	skipped, err := check.run(t.Context())
+	if !errors.Is(err, api.ErrFunction) {
+		t.Errorf("skipped %q, error %v; want the failure of zone far", skipped, err)
 	}
 }
