@@ -66,12 +66,18 @@ func (m *machine) begin(command string) *exec.Cmd {
 	return cmd
 }
 
-// It is not parallel: with the race detector, its seven machines under load need two cores for themselves.
+// Seven machines under load starve each other on two cores if all have the race detector. So here only shop1 has it,
+// and the test is not parallel. In TestAnApplicationMovesTogether, the hub, the regions and the command have it.
 func TestBadVersionsReachOneWave(t *testing.T) {
 	c := newCluster(t, "eu", "us")
 	hub, eu, us := c.machines["hub"], c.machines["eu"], c.machines["us"]
+	c.rubato = progtest.WithoutRace(t, "cmd/rubato")
+	for _, m := range c.machines {
+		m.program = c.rubato
+	}
 	c.start()
 	shop1, shop2, old, away := c.addShop("shop1"), c.addShop("shop2"), c.addShop("old"), c.addShop("away")
+	shop1.program = progtest.Rubato(t)
 	old.program = progtest.Release(t, lastRelease)
 	c.start()
 	c.write("till/app.py", till)
