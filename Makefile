@@ -231,7 +231,7 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (55 minutes; 
 # Nothing runs beside the tests that depend on real time. "-o law" leaves those checks to make test, and golangci-lint
 # runs go vet. Tests are not shuffled, since that disables Go's test cache.
 CI_MAKE = $(MAKE) -o law TEST_FLAGS=-vet=off
-ci: tools build ## what CI runs for each change (15 minutes with warm caches), or only the targets in CI_TARGETS
+ci: tools build ## what CI runs for each change (20 minutes with warm caches), or only the targets in CI_TARGETS
 ifdef CI_TARGETS
 	$(MAKE) $(CI_TARGETS)
 else
@@ -246,7 +246,7 @@ endif
 # A package that fails prints its seed: SHUFFLE=SEED repeats that order.
 SHUFFLE = on
 ci-full: CI_MAKE = $(MAKE) -o law TEST_FLAGS='-vet=off -shuffle=$(SHUFFLE)'
-ci-full: tools build ## lint, test, integration, cross and the demo, shuffled and with the race detector (30 minutes)
+ci-full: tools build ## lint, test, integration, cross and the demo, shuffled and with the race detector (55 minutes)
 	@.ci/step 'lint, simulations, cross' $(CI_MAKE) -j2 -O lint simulations cross
 	@for target in demo-short test clusters programs; do .ci/step $$target $(CI_MAKE) $$target RACE=-race || exit 1; done
 

@@ -11,8 +11,8 @@ import (
 )
 
 // Calls wait in a zone's outbox while the link's window is full or the zone's grant is late. On the link itself they
-// would delay NATS' pings until the connection closes, and nobody would know whether they have run. From the outbox they
-// can still return.
+// would delay NATS' pings until the connection closes, and nobody would know whether they have run. From the outbox
+// they can still return.
 
 const (
 	// grantGrace is how long after a grant has expired calls that cannot run here wait for the next one. On a slow link,

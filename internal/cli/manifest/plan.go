@@ -197,8 +197,8 @@ func (p *Plan) addFunctions(f *File, s *State) {
 	p.Changes = append(p.Changes, later...)
 }
 
-// eagerChange returns the field for a change of api.Controls.EagerForwarding. The cluster chooses it for a new function,
-// so it stays as it is unless the file names it.
+// eagerChange returns the field for a change of api.Controls.EagerForwarding. The cluster chooses it for a new
+// function, so it stays as it is unless the file names it.
 func eagerChange(want *Function, had api.Controls, exists bool) []Field {
 	const key = "eager-forwarding"
 	field := Field{Key: key, To: strconv.FormatBool(want.Controls.EagerForwarding)}

@@ -292,8 +292,8 @@ func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) 
 }
 
 // Deploy validates a function, checks that a node can run it, and makes it the newest version. f.Version is the
-// version that f was made from, or 0 for a new function; if the newest one is another, the error is api.ErrPrecondition.
-// Deploy sets it to the new version.
+// version that f was made from, or 0 for a new function; if the newest one is another, the error is
+// api.ErrPrecondition. Deploy sets it to the new version.
 func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID string) (err error) {
 	base := &api.Precondition{Version: f.Version}
 	f.Version = 0 // the coordinator numbers versions
