@@ -149,7 +149,14 @@ func failRegion(c *cluster, l *load, i int, then func()) (string, error) {
 	name, writer, reader := regionNames[i], c.zones[(i+1)%3], c.zones[(i+2)%3]
 	ctx, cancel := context.WithTimeout(context.Background(), 2*poller.Timeout)
 	defer cancel()
-	token, err := writer.at(0, 1).CreateToken(ctx, client.TokenSettings{Name: name, Tenant: "main", Role: api.RoleCall})
+	settings := client.TokenSettings{Name: name, Tenant: "main", Role: api.RoleCall}
+	token, err := writer.at(0, 1).CreateToken(ctx, settings)
+	if errors.Is(err, api.ErrUnavailable) { // the writer's link may be moving to a nearer server
+		err = poller.Wait("a token is created", func() (err error) {
+			token, err = writer.at(0, 1).CreateToken(ctx, settings)
+			return err
+		})
+	}
 	if err != nil {
 		return "", err
 	}
