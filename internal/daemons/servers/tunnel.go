@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -10,6 +11,7 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
+	"os"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -36,6 +38,8 @@ const (
 	slowHandshake = time.Second
 	// patientDial replaces linkDial after a failure, and on a slow link. It allows a round trip of 4 s.
 	patientDial = 5 * time.Second
+	// firstReplyTimeout limits the wait for the hub's first reply after the TLS handshake.
+	firstReplyTimeout = 2 * patientDial
 	// rejectionTimeout is how soon the hub closes a link whose credentials it rejects.
 	rejectionTimeout = 4 * time.Second
 	// Each rejection doubles the pause, from linkRetry to maxRejectedPause. One costs about 6 kB.
@@ -164,11 +168,28 @@ func (t *tunnel) carry(ctx context.Context, local net.Conn) error {
 		_, _ = io.Copy(remote, inner) // NATS logs why a link is closed
 		hangUp()
 	})
-	_, _ = io.Copy(inner, remote)
+	err = copyReplies(inner, remote)
 	hangUp()
 	wait()
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return fmt.Errorf("no reply from the hub after the TLS handshake: %w", err)
+	}
 	if time.Since(began) < rejectionTimeout {
 		return fmt.Errorf("the hub has %w the link: the site may be revoked", errRejected)
 	}
 	return nil
+}
+
+// copyReplies passes the hub's bytes to the NATS server. That server has no timeout while it negotiates compression, so
+// it would wait for ever for a hub that is lost just then. Later, its pings detect a silent hub.
+func copyReplies(local io.Writer, hub net.Conn) error {
+	_ = hub.SetReadDeadline(time.Now().Add(firstReplyTimeout)) // it fails only if the read does
+	replies := bufio.NewReader(hub)
+	_, err := replies.Peek(1)
+	if err != nil {
+		return err
+	}
+	_ = hub.SetReadDeadline(time.Time{})
+	_, err = io.Copy(local, replies)
+	return err
 }
