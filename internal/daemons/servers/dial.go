@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/url"
@@ -92,7 +93,7 @@ func (h *Hub) connect(ctx context.Context, address string, step time.Duration) (
 	if h.Proxy != nil {
 		next = h.Proxy.Host
 	}
-	conn, err := (&net.Dialer{Timeout: step, KeepAlive: -1}).DialContext(ctx, "tcp", next) // NATS sends pings
+	conn, err := dialAny(ctx, net.DefaultResolver.LookupHost, next, step)
 	if err != nil {
 		return nil, err
 	}
@@ -121,6 +122,25 @@ func (h *Hub) connect(ctx context.Context, address string, step time.Duration) (
 	}
 	early := io.LimitReader(buffered, int64(buffered.Buffered())) // the hub may speak first
 	return proxiedConn{conn, io.MultiReader(early, conn)}, nil
+}
+
+type lookupFunc func(ctx context.Context, host string) ([]string, error)
+
+// dialAny tries the IP addresses of a name in random order. One name can stand for all servers of a hub, and the first
+// one may accept connections although it hangs or has no leader.
+func dialAny(ctx context.Context, lookup lookupFunc, address string, timeout time.Duration) (net.Conn, error) {
+	host, port, _ := net.SplitHostPort(address) // addLink or ParseProxy has checked it
+	// The lookup has the resolver's own timeouts, so that it can reach a second name server.
+	ips, err := lookup(ctx, host)
+	dialer := net.Dialer{Timeout: timeout, KeepAlive: -1} // NATS sends pings
+	for _, i := range rand.Perm(len(ips)) {
+		var conn net.Conn
+		conn, err = dialer.DialContext(ctx, "tcp", net.JoinHostPort(ips[i], port))
+		if err == nil {
+			return conn, nil
+		}
+	}
+	return nil, err
 }
 
 type proxiedConn struct {

@@ -167,6 +167,9 @@ func (l *hubLink) moveTo(ctx context.Context, servers []hubServer) {
 			return
 		}
 		closed = info.ID
+		for _, t := range l.tunnels {
+			t.moved.Store(true)
+		}
 		_ = l.nats.current.Load().DisconnectClientByID(closed) // an error means that it is closed already
 		attempts--
 	}

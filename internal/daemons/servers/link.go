@@ -96,7 +96,6 @@ func addLink(o *server.Options, cfg Config) error {
 		}
 		r.URLs = append(r.URLs, &url.URL{Scheme: "nats-leaf", Host: addr})
 	}
-	var err error
 	if len(o.TrustedOperators) > 0 {
 		if cfg.Hub.Credentials == "" {
 			return fmt.Errorf("%w: no credentials for the hub", api.ErrInvalid)
@@ -106,12 +105,6 @@ func addLink(o *server.Options, cfg Config) error {
 			return fmt.Errorf("credentials for the hub: %w", err)
 		}
 		r.LocalAccount = cmp.Or(user.IssuerAccount, user.Issuer)
-	}
-	if cfg.TLS.Enabled() {
-		if r.TLSConfig, err = cfg.TLS.Client(); err != nil {
-			return err
-		}
-		r.TLS, r.TLSTimeout = true, tlsSeconds
 	}
 	o.LeafNode.Remotes = []*server.RemoteLeafOpts{r}
 	return nil

@@ -1,7 +1,6 @@
 package servers
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -12,6 +11,7 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -21,9 +21,10 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
 
-// The NATS server's own dialer does not suit a shop's network. It retries a rejected link twice a second for ever,
-// resolves the hub's name although there is a proxy, needs the right date, and waits only 2 s for the reply to its
-// CONNECT. So it dials a tunnel on loopback instead, one for each address of the hub:
+// The NATS server's own dialer has no timeout between the TLS handshake and the hub's next message, so it would wait
+// for ever for a hub that is lost just then. Nor does it suit a shop's network: it retries a rejected link twice a
+// second, resolves the hub's name although there is a proxy, needs the right date, and waits only 2 s for the reply to
+// its CONNECT. So with TLS, it dials a tunnel on loopback instead, one for each address of the hub:
 //
 //  1. The tunnel connects to the hub, completes the TLS handshake, and reads the hub's first message (INFO).
 //  2. It passes that message on, accepts the TLS handshake that it demands, and then copies bytes in both directions.
@@ -38,8 +39,8 @@ const (
 	slowHandshake = time.Second
 	// patientDial replaces linkDial after a failure, and on a slow link. It allows a round trip of 4 s.
 	patientDial = 5 * time.Second
-	// firstReplyTimeout limits the wait for the hub's first reply after the TLS handshake.
-	firstReplyTimeout = 2 * patientDial
+	// minSilenceTimeout is the least time for which the hub may send nothing.
+	minSilenceTimeout = 2 * patientDial
 	// rejectionTimeout is how soon the hub closes a link whose credentials it rejects.
 	rejectionTimeout = 4 * time.Second
 	// Each rejection doubles the pause, from linkRetry to maxRejectedPause. One costs about 6 kB.
@@ -57,17 +58,19 @@ type tunnel struct {
 	ln      net.Listener
 	log     *slog.Logger
 
+	silenceTimeout atomic.Int64 // a time.Duration, which each start of the NATS server sets
+	moved          atomic.Bool  // this side has closed the current link, in order to move it
+
 	warnings             rate.Sometimes
 	failures, rejections int // in a row
 	slow                 bool
 	pausedUntil          time.Time
 }
 
-// startTunnels starts those of a site that needs them. They outlive restarts of the NATS server.
+// startTunnels starts the tunnels of a site or region with TLS. They outlive restarts of the NATS server.
 func (s *Servers) startTunnels(log *slog.Logger) error {
 	hub := s.cfg.Hub
-	needed := hub.Joined || hub.Proxy != nil || hub.TLSFirst
-	if !needed {
+	if !s.cfg.TLS.Enabled() {
 		return nil
 	}
 	client, err := s.cfg.TLS.Client()
@@ -89,9 +92,13 @@ func (s *Servers) startTunnels(log *slog.Logger) error {
 
 // useTunnels makes the link of addLink dial the tunnels, if there are any.
 func (s *Servers) useTunnels(o *server.Options) {
+	pingTimeout := o.PingInterval * time.Duration(o.MaxPingsOut+2) // by then, the NATS server has given up
 	for i, t := range s.tunnels {
+		t.silenceTimeout.Store(int64(max(pingTimeout, minSilenceTimeout)))
 		r := o.LeafNode.Remotes[0]
 		r.URLs[i] = &url.URL{Scheme: "nats-leaf", Host: t.ln.Addr().String()}
+		r.TLS = true
+		r.TLSTimeout = tlsSeconds
 		r.TLSConfig = &tls.Config{InsecureSkipVerify: true} // this process holds the port, and the tunnel verifies the hub
 		r.FirstInfoTimeout = time.Minute                    // the tunnel gives up first
 	}
@@ -124,6 +131,10 @@ func (t *tunnel) pauseAfter(err error) time.Duration {
 		return 0
 	}
 	t.failures++
+	savesAttempts := t.hub.Joined || t.hub.Metered || t.hub.Proxy != nil
+	if !savesAttempts { // a region must be back as soon as its hub is
+		return 0
+	}
 	if errors.Is(err, errRejected) {
 		t.rejections++
 		const doublings = 10 // enough for the maximum
@@ -135,10 +146,11 @@ func (t *tunnel) pauseAfter(err error) time.Duration {
 	return 0
 }
 
-// carry returns when the link is closed. Its error says why it was never established.
+// carry returns when the link is closed. Its error says why it was never established, or that the hub is silent.
 func (t *tunnel) carry(ctx context.Context, local net.Conn) error {
 	ctx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
+	t.moved.Store(false)
 	step := linkDial
 	if t.slow || t.failures > 0 {
 		step = patientDial
@@ -168,28 +180,26 @@ func (t *tunnel) carry(ctx context.Context, local net.Conn) error {
 		_, _ = io.Copy(remote, inner) // NATS logs why a link is closed
 		hangUp()
 	})
-	err = copyReplies(inner, remote)
+	_, err = io.Copy(inner, timedReader{remote, time.Duration(t.silenceTimeout.Load())})
 	hangUp()
 	wait()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return fmt.Errorf("no reply from the hub after the TLS handshake: %w", err)
+		return fmt.Errorf("the hub is silent: %w", err)
 	}
-	if time.Since(began) < rejectionTimeout {
+	if time.Since(began) < rejectionTimeout && !t.moved.Load() {
 		return fmt.Errorf("the hub has %w the link: the site may be revoked", errRejected)
 	}
 	return nil
 }
 
-// copyReplies passes the hub's bytes to the NATS server. That server has no timeout while it negotiates compression, so
-// it would wait for ever for a hub that is lost just then. Later, its pings detect a silent hub.
-func copyReplies(local io.Writer, hub net.Conn) error {
-	_ = hub.SetReadDeadline(time.Now().Add(firstReplyTimeout)) // it fails only if the read does
-	replies := bufio.NewReader(hub)
-	_, err := replies.Peek(1)
-	if err != nil {
-		return err
-	}
-	_ = hub.SetReadDeadline(time.Time{})
-	_, err = io.Copy(local, replies)
-	return err
+// timedReader gives each read a timeout. Pings alone would not free the tunnel of a lost hub: they begin only after the
+// handshake, and a tunnel that is blocked in a write does not notice that the NATS server has closed the link.
+type timedReader struct {
+	conn    net.Conn
+	timeout time.Duration
+}
+
+func (r timedReader) Read(p []byte) (int, error) {
+	_ = r.conn.SetReadDeadline(time.Now().Add(r.timeout)) // it fails only if the read does
+	return r.conn.Read(p)
 }

@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -14,7 +15,7 @@ import (
 )
 
 func TestRejectedLinkBacksOff(t *testing.T) {
-	var link tunnel
+	link := tunnel{hub: Hub{Joined: true}}
 	attempts := 0
 	for day := time.Duration(0); day < 24*time.Hour; attempts++ {
 		day += link.pauseAfter(errRejected)
@@ -24,6 +25,52 @@ func TestRejectedLinkBacksOff(t *testing.T) {
 	}
 	if link.pauseAfter(nil) != 0 || link.pauseAfter(os.ErrDeadlineExceeded) != 0 {
 		t.Error("a short outage is not retried at once")
+	}
+}
+
+func TestRegionNeverPauses(t *testing.T) {
+	var link tunnel
+	for range 2 * freeFailures {
+		pause := link.pauseAfter(errRejected) + link.pauseAfter(os.ErrDeadlineExceeded)
+		if pause != 0 {
+			t.Fatalf("a pause of %v", pause)
+		}
+	}
+}
+
+func TestDialUsesEachAddressOfAName(t *testing.T) {
+	port := freePort(t)
+	ips := []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}
+	for _, ip := range ips[:2] { // the third server is down
+		ln, err := net.Listen("tcp", address(ip, port))
+		must(t, err)
+		t.Cleanup(func() { _ = ln.Close() })
+	}
+	lookup := func(context.Context, string) ([]string, error) { return ips, nil }
+	reached := map[string]bool{}
+	for range 40 {
+		conn, err := dialAny(t.Context(), lookup, address("hub.test", port), time.Minute)
+		must(t, err)
+		reached[conn.RemoteAddr().String()] = true
+		must(t, conn.Close())
+	}
+	if len(reached) != 2 {
+		t.Errorf("reached %v", reached)
+	}
+}
+
+// A move closes young links, like a hub that rejects them. A backoff would then keep the site from those servers.
+func TestMoveIsNoRejection(t *testing.T) {
+	t.Parallel()
+	h := newSplitHub(t)
+	h.linked(t)
+	h.link.moveTo(t.Context(), []hubServer{{name: "absent"}}) // passes each server
+	h.linked(t)
+	h.site.watcher.Stop()
+	for _, passed := range h.site.tunnels[1:] {
+		if passed.failures != 0 {
+			t.Errorf("the link to %s counts as failed", passed.address)
+		}
 	}
 }
 
@@ -49,7 +96,7 @@ func TestTunnelRetriesIfTheHubFallsSilent(t *testing.T) {
 	t.Parallel()
 	ca := natstest.NewCA(t)
 	cfg := Loopback(t.TempDir())
-	cfg.Domain, cfg.TLS.CA, cfg.Hub = "shop", ca.File, Hub{Joined: true}
+	cfg.Domain, cfg.TLS.CA = "eu", ca.File
 	cfg.TLS.Cert, cfg.TLS.Key = ca.Issue()
 	cert, err := tls.LoadX509KeyPair(cfg.TLS.Cert, cfg.TLS.Key)
 	must(t, err)
