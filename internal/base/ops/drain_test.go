@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -50,4 +51,38 @@ func TestLeaveWaitsForRecentClients(t *testing.T) {
 			t.Errorf("waited %v for a client that stays, want %v", d, drainTimeout)
 		}
 	})
+}
+
+// A client that is asked to disconnect must not get a new connection, since the shutdown would drop its next request.
+func TestDrainingServerAcceptsNoConnection(t *testing.T) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	served := make(chan error, 1)
+	go func() { served <- Serve(ctx, ln, http.NotFoundHandler(), DefaultLimits()) }()
+	idle, err := net.Dial("tcp", ln.Addr().String()) // keeps the server draining
+	if err != nil {
+		t.Fatal(err)
+	}
+	for open := true; open; stop() {
+		resp, err := http.Head("http://" + ln.Addr().String())
+		if err != nil {
+			break // on a slow host, the server may be gone already
+		}
+		_ = resp.Body.Close()
+		open = !resp.Close
+	}
+	late, err := net.Dial("tcp", ln.Addr().String())
+	if err == nil {
+		_ = late.Close()
+		t.Error("the server accepts a connection while it drains")
+	}
+	_ = idle.Close()
+	err = <-served
+	if err != nil {
+		t.Error(err)
+	}
 }

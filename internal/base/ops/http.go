@@ -113,11 +113,14 @@ func Serve(ctx context.Context, ln net.Listener, h http.Handler, l Limits) error
 		return errors.Join(fmt.Errorf("ops serve: %w", err), srv.Close())
 	case <-ctx.Done():
 	}
+	// The listener closes first. Otherwise the clients that drain asks to disconnect would connect again, and Shutdown
+	// would drop their requests. A client that cannot connect knows that a retry elsewhere is safe.
+	_ = ln.Close() // it fails only if it is closed already
+	<-served
 	p.drain()
 	grace, cancel := context.WithTimeout(base, l.Grace)
 	defer cancel()
 	err := srv.Shutdown(grace)
-	<-served
 	if err != nil {
 		abort()
 		return errors.Join(fmt.Errorf("ops serve: requests still ran after %v: %w", l.Grace, err), srv.Close())
