@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
@@ -129,7 +130,41 @@ func cutRegions(c *cluster, l *load) error {
 		if err := poller.Wait(name+" has caught up", func() error { return c.zones[i].rejects(revoked) }); err != nil {
 			return err
 		}
-		pause(10 * time.Second) // until its hub server has caught up, too
+		pause(10 * time.Second) // load for the complete cluster
+		// While this hub server lags, the next cut would be the loss of two servers.
+		began := time.Now()
+		err = poller.Wait(name+"-hub has caught up", func() error { return c.replicatesCode(name + "-hub") })
+		if err != nil {
+			return err
+		}
+		fmt.Printf("%s-hub took another %.1f s to catch up\n", name, time.Since(began).Seconds())
+	}
+	return nil
+}
+
+// replicatesCode returns nil if a hub server finds that all replicas of the functions' code are current.
+func (c *cluster) replicatesCode(server string) error {
+	nc, err := nats.Connect("tls://"+c.hosts[server].addr+":4222", c.natsAuth...)
+	if err != nil {
+		return err
+	}
+	defer nc.Close()
+	js, err := jetstream.New(nc)
+	if err != nil {
+		return err
+	}
+	stream, err := js.Stream(context.Background(), "OBJ_rubato_objects") // with the client's default timeout
+	if err != nil {
+		return err
+	}
+	group := stream.CachedInfo().Cluster
+	if group.Leader == "" {
+		return errors.New("the stream has no leader")
+	}
+	for _, replica := range group.Replicas {
+		if !replica.Current || replica.Offline {
+			return fmt.Errorf("%s lags by %d entries", replica.Name, replica.Lag)
+		}
 	}
 	return nil
 }
