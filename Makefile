@@ -117,13 +117,13 @@ programs: tools ## the part of make integration that uses the commands, packages
 		$(filter-out ./test/chaos/ ./test/install/ $(LONG:=/),$(call tagged,integration))
 	$(GO) test -run '^$$' -bench LargeZone -benchtime 1x ./zonesched
 
-# Of the tests that build earlier releases, only those of the previous one. The stored data of all releases is tested.
-WITH_OLD_SITES = |^TestBadVersionsReachOneWave|^TestOneApplicationServesAllShops
-programs-short: SKIP = |^TestIntegration(Bench|Docs|Old|FunctionsSeeTheSameAfterOlder)|^TestScriptsOfBenchmarks$$$(WITH_OLD_SITES)
-programs-short: ## make programs without benchmarks, packages, frameworks, guides, older releases and the browser
+# make ci still opens the stored data of all releases, and upgrades a live cluster from the previous release.
+FLEETS = |^TestBadVersionsReachOneWave|^TestOneApplicationServesAllShops|^TestSiteLivesWithout|^TestSitesOfSeveral
+programs-short: SKIP = |^TestIntegration(Bench|Docs|Old|FunctionsSeeTheSame)|^TestScriptsOfBenchmarks$$$(FLEETS)
+programs-short: ## make programs without benchmarks, packages, frameworks, guides, fleets, older releases and the browser
 	$(call test-rest,$(filter-out ./internal/bench,$(PROGRAMS)))
 
-simulations: ## the part of make integration that runs in virtual time (needs only Go; 1 minute)
+simulations: ## the part of make integration that runs in virtual time (needs only Go; 4 minutes)
 	$(call test-rest,$(SIMULATIONS))
 	$(TEST) -tags ablation ./cmd/ablation
 
@@ -231,12 +231,11 @@ chaos: ## inject faults and upgrade under load, write bin/chaos.md (55 minutes; 
 # Nothing runs beside the tests that depend on real time. "-o law" leaves those checks to make test, and golangci-lint
 # runs go vet. Tests are not shuffled, since that disables Go's test cache.
 CI_MAKE = $(MAKE) -o law TEST_FLAGS=-vet=off
-ci: tools build ## what CI runs for each change (20 minutes with warm caches), or only the targets in CI_TARGETS
+ci: tools build ## what CI runs for each change (15 minutes with warm caches), or only the targets in CI_TARGETS
 ifdef CI_TARGETS
 	$(MAKE) $(CI_TARGETS)
 else
 	@.ci/step lint $(CI_MAKE) lint
-	@.ci/step simulations $(CI_MAKE) simulations
 	@.ci/step test $(CI_MAKE) test EXCEPT='$(SHELLS)'
 	@.ci/step race-shells $(CI_MAKE) race-shells
 	@.ci/step clusters $(CI_MAKE) clusters SKIP='|^TestIntegrationFullDisksOfASite'

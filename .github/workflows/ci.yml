@@ -53,6 +53,16 @@ jobs:
       - run: go run ./cmd/rubato version
       - run: go test -skip TestAzureArgumentsStayText ./internal/artifact/... # that one runs a node's /bin/sh
 
+  simulations:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container: golang:1.26-bookworm
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: make simulations
+
   vulncheck:
     runs-on: ubuntu-24.04
     timeout-minutes: 15
