@@ -71,7 +71,7 @@ FIRST = ./zonesched/asyncq ./internal/gateway ./internal/objectstore/jsstore ./i
 CORES = $(shell getconf _NPROCESSORS_ONLN)
 TEST_FLAGS ?=
 PARALLEL = $(if $(RACE),-p $$(($(CORES) + 1)) -parallel 3,-p $$((2 * $(CORES))) -parallel 6)
-clusters programs programs-short: PARALLEL = -p $(CORES) -parallel $(if $(RACE),3,4)
+clusters programs programs-short: PARALLEL = $(if $(RACE),-p $$((($(CORES) + 1) / 2)) -parallel 3,-p $(CORES) -parallel 4)
 TIMEOUT = 20m
 TEST = $(GO) test $(PARALLEL) -timeout $(TIMEOUT) $(TEST_FLAGS)
 # The packages that have tests with a build tag.
