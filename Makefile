@@ -170,7 +170,7 @@ $(TOOLS)/installed: .ci/install-tools
 	touch $@
 
 apidiff: tools ## fail if the importable Go API breaks that of the previous release (needs the git history)
-	sh .ci/apidiff $(TOOLS) efa1bfc0
+	sh .ci/apidiff $(TOOLS) 475d8da5
 
 lint: tools law apidiff ## golangci-lint, the checks of the code, and the checks of Python, JavaScript and workflows
 	sh .ci/lint-go $(TOOLS)

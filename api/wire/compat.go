@@ -8,14 +8,17 @@ import (
 )
 
 // A rolling upgrade is supported from the previous release only. Each TooOld method recognizes the daemons of earlier
-// releases by something that the previous release always sends. The hellos and heartbeats of 0.4.0 to 0.6.0 are like
-// those of 0.7.0, so only their schedulers and coordinators are recognized, by the log version that they read.
+// releases by something that the previous release always sends. The hellos and heartbeats of 0.4.0 to 0.7.0 are like
+// those of 0.8.0, so only their schedulers and coordinators are recognized, by the log version that they read.
 
 const (
 	// OldestRelease is the oldest release whose daemons work in one cluster with this one.
-	OldestRelease = "0.7.0"
+	OldestRelease = "0.8.0"
 	// OldestLogVersion is the catalog.LogVersion of OldestRelease.
-	OldestLogVersion = 7
+	OldestLogVersion = 8
+	// OldestSiteLogVersion is that of 0.7.0, the oldest release whose joined sites a hub serves. Operators cannot reach
+	// all sites of a fleet for each upgrade.
+	OldestSiteLogVersion = 7
 
 	tooOldProblem = "runs a release older than " + OldestRelease + ", which cannot share a cluster with this one"
 	tooOldFix     = "Upgrade all daemons to " + OldestRelease + " first, or stop them all and upgrade them together."
@@ -37,11 +40,24 @@ func (h *Hello) TooOld() bool { return !h.Check && !h.Hints }
 // TooOld reports whether the node is older than 0.4.0.
 func (h *Heartbeat) TooOld() bool { return !h.HTTP }
 
-// TooOld reports whether a scheduler older than OldestRelease has sent p. Commands of any release may make backups.
-func (p *CatalogPull) TooOld() bool { return p.Zone != "" && p.Reads < OldestLogVersion }
+// TooOld reports whether a scheduler of an unsupported release has sent p. Commands of any release may make backups.
+func (p *CatalogPull) TooOld() bool { return p.Zone != "" && p.Reads < oldestReader(p.Site != "") }
 
-// TooOld reports whether a scheduler older than OldestRelease has sent c. Commands of any release may restore backups.
-func (c *Control) TooOld() bool { return c.Reads < OldestLogVersion && !c.IsRestore() }
+// TooOld reports whether a scheduler of an unsupported release has sent c. Commands of any release may restore backups.
+func (c *Control) TooOld() bool {
+	fromSite := strings.HasPrefix(c.Author, SiteAuthor)
+	return c.Reads < oldestReader(fromSite) && !c.IsRestore()
+}
+
+// SiteAuthor, followed by the site's name, is the Control.Author that the hub's relay sets for a joined site.
+const SiteAuthor = "site "
+
+func oldestReader(atJoinedSite bool) int {
+	if atJoinedSite {
+		return OldestSiteLogVersion
+	}
+	return OldestLogVersion
+}
 
 // IsRestore reports whether "rubato restore" has sent c.
 func (c *Control) IsRestore() bool { return strings.HasPrefix(c.RequestID, "restore-") }

@@ -33,6 +33,19 @@ func TestOldSchedulersAreRejected(t *testing.T) {
 	}
 }
 
+func TestOnlyJoinedSitesMayStayOnAnEarlierRelease(t *testing.T) {
+	for reads, tooOldAtSite := range map[int]bool{6: true, 7: false} {
+		pull, control := wire.CatalogPull{Zone: "z", Reads: reads}, wire.Control{Reads: reads}
+		if !pull.TooOld() || !control.TooOld() {
+			t.Errorf("a scheduler of the hub that reads version %d is served", reads)
+		}
+		pull.Site, control.Author = "shop", wire.SiteAuthor+"shop"
+		if pull.TooOld() != tooOldAtSite || control.TooOld() != tooOldAtSite {
+			t.Errorf("a joined site that reads version %d: want too old %v", reads, tooOldAtSite)
+		}
+	}
+}
+
 // Whatever the release of a backup command, it gets all that the catalog holds, or an error that says what it lacks.
 func TestBackupsAreCompleteOrRejected(t *testing.T) {
 	with := func(extras api.Extras) catalog.Command {

@@ -25,8 +25,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 
-// lastRelease is the commit of 0.7.0.
-const lastRelease = "efa1bfc0"
+// oldestSite is the commit of 0.7.0, the oldest release whose joined sites are served.
+const oldestSite = "efa1bfc0"
 
 var poller = polltest.Poller{Timeout: time.Minute, Interval: 200 * time.Millisecond}
 

@@ -25,7 +25,7 @@ func TestOneApplicationServesAllShopsAndTheHubSeesThem(t *testing.T) {
 	hub, eu := c.machines["hub"], c.machines["eu"]
 	c.start()
 	bonn, ulm := c.addShop("shop-bonn"), c.addShop("shop-ulm")
-	ulm.program = progtest.Release(t, lastRelease)
+	ulm.program = progtest.Release(t, oldestSite)
 	c.start()
 	c.writeGuideApplication()
 	c.write("app.yaml", regexp.MustCompile(`@every \w+`).ReplaceAllString(c.read("app.yaml"), "@every 1s"))

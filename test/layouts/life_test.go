@@ -176,7 +176,7 @@ func TestSitesOfSeveralMachinesAndOfTheLastReleaseLink(t *testing.T) {
 	c := newCluster(t, "eu")
 	eu := c.machines["eu"]
 	c.start()
-	c.addShop("old").program = progtest.Release(t, lastRelease)
+	c.addShop("old").program = progtest.Release(t, oldestSite)
 	big := c.addShop("big", "--metered")
 	c.start()
 	second := c.newMachine("second")

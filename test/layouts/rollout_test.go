@@ -78,7 +78,7 @@ func TestBadVersionsReachOneWave(t *testing.T) {
 	c.start()
 	shop1, shop2, old, away := c.addShop("shop1"), c.addShop("shop2"), c.addShop("old"), c.addShop("away")
 	shop1.program = progtest.Rubato(t)
-	old.program = progtest.Release(t, lastRelease)
+	old.program = progtest.Release(t, oldestSite)
 	c.start()
 	c.write("till/app.py", till)
 	eu.do("deploy till till --env MODE=stable --only-zone *")

@@ -83,6 +83,11 @@ if has revoke; then # log version 7
 	./rubato deploy hook noop.wasm --no-replace --event-format 1.0 --event-header X-GitHub-Event
 	./rubato source add orders --broker plant --topic orders --function noop --retry-for 5m
 fi
+if has rollout; then # log version 8
+	./rubato deploy shops noop.wasm --only-zone 'ed*'
+	./rubato deploy shops noop.wasm --memory 48
+	./rubato alias shops canary 1 2=10 --sticky
+fi
 ./rubato record --out out/calls.jsonl --for 5s &
 recorder=$!
 for _ in 1 2 3; do

@@ -29,6 +29,7 @@ func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 // logVersions has the newest version of the log that each release reads.
 var logVersions = map[string]int{
 	"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4, "1130bbe3": 5, "daf95b0b": 6, "efa1bfc0": 7,
+	"475d8da5": 8,
 }
 
 func check(t *testing.T, err error) {
@@ -211,6 +212,9 @@ func checkContent(t *testing.T, cl *daemons.Cluster, dir string) {
 	if logVersions[filepath.Base(dir)] >= 7 {
 		checkVersion7(ctx, t, c)
 	}
+	if logVersions[filepath.Base(dir)] >= 8 {
+		checkVersion8(ctx, t, c)
+	}
 	for _, name := range names {
 		if _, err := c.Invoke(ctx, client.Invocation{Function: name, Inputs: []string{"notes.txt"}}); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -274,5 +278,20 @@ func checkVersion7(ctx context.Context, t *testing.T, c *client.Client) {
 	check(t, err)
 	if source.RetryFor != "5m" {
 		t.Errorf("the source has lost its setting: %+v", source)
+	}
+}
+
+// checkVersion8 checks the settings that log version 8 added.
+func checkVersion8(ctx context.Context, t *testing.T, c *client.Client) {
+	t.Helper()
+	f, err := c.Function(ctx, "shops")
+	check(t, err)
+	if !f.Controls.EagerForwarding || !slices.Equal(f.Sites, []string{"ed*"}) {
+		t.Errorf("shops has lost settings: %+v", f)
+	}
+	aliases, err := c.Aliases(ctx, "shops")
+	check(t, err)
+	if len(aliases) != 1 || !aliases[0].Sticky {
+		t.Errorf("got the aliases %+v, want a sticky one", aliases)
 	}
 }

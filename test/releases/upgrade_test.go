@@ -29,7 +29,7 @@ import (
 var volatile = regexp.MustCompile(`(?i)(request.?id|call.id|\.time(Epoch)?|STREAM_NAME|RUNTIME_API|[._]PORT)(\.0)?$`)
 
 // previous is the commit of the latest release.
-const previous = "efa1bfc0"
+const previous = "475d8da5"
 
 // intended has, for each release, what its functions see differently today.
 var intended = map[string]*regexp.Regexp{
@@ -41,6 +41,7 @@ var intended = map[string]*regexp.Regexp{
 	"85664995": regexp.MustCompile(`^(wsgi|asgi) url\.request\.(SCRIPT_NAME|root_path|raw_path|path)$`),
 	"1130bbe3": regexp.MustCompile(`^$`),
 	"daf95b0b": regexp.MustCompile(`^$`),
+	"efa1bfc0": regexp.MustCompile(`^$`),
 	previous:   regexp.MustCompile(`^$`),
 }
 

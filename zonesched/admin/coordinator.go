@@ -129,11 +129,7 @@ func (c *Client) Versions(ctx context.Context, function string) ([]api.Function,
 
 // History is Versions with the earlier ones, which only a rollback can use.
 func (c *Client) History(ctx context.Context, function string) ([]api.Function, error) {
-	all, err := queryCoordinator[[]api.Function](ctx, c, "history", function)
-	if errors.Is(err, wire.ErrMalformed) { // a leader of 0.7.0 replies with its status
-		return c.Versions(ctx, function)
-	}
-	return all, err
+	return queryCoordinator[[]api.Function](ctx, c, "history", function)
 }
 
 // ReclaimCode deletes the code that only a tenant's deleted or replaced versions have used. It returns its digests.

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
@@ -33,9 +32,6 @@ func (c *Client) FunctionZones(
 	if err != nil {
 		return all, err
 	}
-	if all.Version == 0 { // a leader of 0.7.0 replies with its status
-		return all, fmt.Errorf("%w: the coordinators' leader runs an older release: upgrade it", api.ErrInvalid)
-	}
 	closed := c.closedTo(tenant)
 	all.Zones = slices.DeleteFunc(all.Zones, func(z api.ZoneVersion) bool {
 		return closed[z.Zone] || !l.AllowsZone(z.Zone)
@@ -62,7 +58,7 @@ func (c *Client) FunctionZones(
 	return all, nil
 }
 
-// runsOfOldZone replaces QueryRuns for a leader of 0.7.0. Its zone may still be copying the code of the version.
+// runsOfOldZone replaces QueryRuns for a joined site of 0.7.0. It may still be copying the code of the version.
 func (c *Client) runsOfOldZone(
 	ctx context.Context, z *api.ZoneVersion, tenant, name string, revision uint64,
 ) (reply api.ZoneVersion, _ error) {

@@ -14,7 +14,7 @@ func (c *Client) OfflineZones(ctx context.Context, tenant string) ([]string, err
 	s, err := queryCoordinator[status](ctx, c, "offline", "")
 	var offline []string
 	for i := range s.Zones {
-		if z := &s.Zones[i]; z.Stale && z.Name != c.zone { // a coordinator of 0.7.0 lists all zones
+		if z := &s.Zones[i]; z.Stale && z.Name != c.zone {
 			offline = append(offline, z.Name)
 		}
 	}

@@ -35,7 +35,7 @@ func control(s *Scope, _ *Message, c *wire.Control) bool {
 	default:
 		return false
 	}
-	*c = wire.Control{Reads: c.Reads, Author: "site " + s.Name}
+	*c = wire.Control{Reads: c.Reads, Author: wire.SiteAuthor + s.Name}
 	c.Command, err = catalog.EncodeCommand(cmd)
 	return err == nil
 }

@@ -41,7 +41,7 @@ func (c *Cache) servePeers(ctx context.Context) {
 		c.deps.Tasks.Go(func() {
 			if q.Kind == relayKind {
 				c.relay(ctx, q, replyTo)
-			} else if q.Kind == peerKind && q.Reads >= wire.OldestLogVersion &&
+			} else if q.Kind == peerKind && q.Reads >= wire.OldestSiteLogVersion &&
 				(c.deps.Leads() || tasks.Sleep(ctx, standbyDelay)) {
 				page := c.page(q.Arg, q.Reads)
 				catalog.ResolvePatterns(page.Functions, page.Published, c.cfg.Zone, q.Reads)

@@ -2,11 +2,9 @@ package session
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
 
@@ -40,10 +38,7 @@ func (p *prober) hasCall(ctx context.Context, id string) (bool, error) {
 	if !tasks.Await(ctx, b.done) {
 		return false, ctx.Err()
 	}
-	switch {
-	case errors.Is(b.err, api.ErrInvalid): // a leader of 0.7.0 does not know the query
-		return p.Admin.HasCall(ctx, p.zone, id)
-	case b.err != nil:
+	if b.err != nil {
 		return false, b.err
 	}
 	return b.known[i], nil

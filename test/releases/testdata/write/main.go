@@ -141,6 +141,16 @@ const commands = `
 	"account": "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}}}
 {"Kind": 22, "Resource": {"kind": "revocation", "name": "2779608ab7536f9358f4ab6248eef73c",
 	"revocation": {"machine": "m1", "before_ms": 1700000000000}}}
+{"Kind": 1, "EagerIfNew": true, "Function": {FUNCTION, "name": "till", "sites": ["shop-*"]}}
+{"Kind": 1, "KeepEarlier": true, "Function": {FUNCTION, "name": "till", "sites": ["shop-*"]}}
+{"Kind": 13, "Tenant": "acme", "Name": "till", "Alias": {"name": "live", "version": 2, "sticky": true}}
+{"Kind": 29, "Tenant": "acme", "Name": "hook", "Controls": {"eager_forwarding": true}}
+{"Kind": 1, "Function": {FUNCTION, "name": "till", "sites": ["shop-*"]}, "Plan": {"bake_ms": 60000,
+	"waves": [{"name": "first", "zones": ["shop-1"]}, {"name": "second", "zones": ["shop-2"]}, {"name": "100%"}]}}
+{"Kind": 30, "Tenant": "acme", "Name": "till", "Step": {"action": "widen", "candidate": 3, "wave": 2}}
+{"Kind": 3, "Zone": {"name": "shop", "generation": 2}}
+{"Kind": 17, "Resource": {"kind": "schedule", "tenant": "acme", "name": "closing",
+	"schedule": {"cron": "0 22 * * *", "function": "till", "zone": "shop-*", "repeat_ticks": true}}}
 `
 
 // writeLog encodes a command of each kind, and a snapshot of the catalog after them.
