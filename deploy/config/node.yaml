@@ -31,7 +31,7 @@ node:
   # Its caches are cleared at startup.
   dir: /var/lib/rubato/node
   heartbeat: 500ms        # interval of heartbeats to the scheduler
-  drain_timeout: 20s      # time to wait for running calls at shutdown
+  drain_timeout: 35s      # time to wait for running calls at shutdown
   # peers: {listen: ":7091"} # lets the zone's nodes fetch code and inputs from each other
   node:
     slots: 4                # call slots; start with one per core

@@ -79,7 +79,7 @@ zone:
     forward_for_speed: true # forward calls to zones that run them faster; see docs/guides/edge.md
     forward_budget_mb: 0    # MB per day for optional forwards to other sites; 0 is unlimited
     node_timeout: 3s    # time without heartbeats before a node is lost
-  drain_timeout: 20s    # time to wait for running calls at shutdown
+  drain_timeout: 35s    # time to wait for running calls at shutdown
   # If tenants may be hostile, set a secret number, the same on all schedulers of the zone. See
   # docs/reference/security.md.
   # model_seed: 1

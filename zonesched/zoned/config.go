@@ -68,7 +68,7 @@ func DefaultConfig() Config {
 		Tier: "core", Region: api.DefaultRegion, Sched: zonesched.DefaultConfig(), SampleFlush: 50 * time.Millisecond,
 		OfferInterval: 30 * time.Second, PredictorSeed: learner.DefaultConfig().Seed,
 		DigestInterval: time.Second, CatalogInterval: 5 * time.Second,
-		DrainTimeout: 20 * time.Second, HandOver: 10 * time.Second,
+		DrainTimeout: api.DefaultDrainTimeout, HandOver: 10 * time.Second,
 		AsyncGiveUp: 15 * time.Minute, AskAfter: 2 * time.Second, LeaderTimeout: time.Second, ModelTenant: "default",
 	}
 }

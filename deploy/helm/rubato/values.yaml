@@ -29,7 +29,7 @@ shutdown:
   # A gateway is unready at once, but accepts requests for this long, until Services have noticed.
   delaySeconds: 5
   # Running calls and open streams then have this long. A pod exits within 20 s more.
-  drainSeconds: 20
+  drainSeconds: 35
 
 # Three pods with NATS, etcd, a coordinator and a gateway each. They run no functions.
 servers:

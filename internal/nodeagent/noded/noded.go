@@ -57,7 +57,7 @@ func DefaultConfig() Config {
 	node.Arch = runtime.GOARCH
 	return Config{
 		Heartbeat: 500 * time.Millisecond, Node: node,
-		FetchTimeout: 2 * time.Minute, StartTimeout: 10 * time.Second, DrainTimeout: 20 * time.Second,
+		FetchTimeout: 2 * time.Minute, StartTimeout: 10 * time.Second, DrainTimeout: api.DefaultDrainTimeout,
 		LogOutputRate: 200,
 	}
 }
