@@ -40,9 +40,9 @@ type Config struct {
 	// Nil means plain TCP, which is only safe on loopback or in a network of the coordinator alone.
 	TLS *tls.Config
 	// Heartbeat is how long a follower waits for its leader before it starts an election.
-	// Election is how long a candidate waits for votes (default 300ms each; 50ms-10s).
-	// A failover takes about twice that. With shorter values, a slow disk or a busy machine causes needless
-	// elections.
+	// Election is how long a candidate waits for votes (default 1s each; 50ms-10s). A shorter Election also shortens
+	// the default Heartbeat. A failover takes about twice that. With shorter values, a slow disk, a busy machine or a
+	// link between continents causes needless elections.
 	Heartbeat, Election time.Duration
 	// Lease is how long a leader continues without contact with a majority (0-Heartbeat; 0 means Heartbeat). With a
 	// shorter one, a leader on a busy machine can step down while the others still follow it. That costs time, and
@@ -56,9 +56,19 @@ type Config struct {
 // DefaultConfig sets everything except ID, Bind, Peers and Dir.
 func DefaultConfig() Config {
 	return Config{
-		Heartbeat: 300 * time.Millisecond, Election: 300 * time.Millisecond,
+		Heartbeat: defaultTimeout, Election: defaultTimeout,
 		SnapshotThreshold: 8192, KeepEntries: 10240,
 	}
+}
+
+const defaultTimeout = time.Second
+
+// heartbeat returns the Heartbeat that applies. Raft allows none above Election, which a configuration may set alone.
+func (c *Config) heartbeat() time.Duration {
+	if c.Heartbeat == defaultTimeout {
+		return min(c.Heartbeat, c.Election)
+	}
+	return c.Heartbeat
 }
 
 // Validate reports all errors.
@@ -76,8 +86,9 @@ func (c *Config) Validate() error {
 	for _, d := range [...]time.Duration{c.Heartbeat, c.Election} {
 		v.Require(d >= 50*time.Millisecond && d <= 10*time.Second, "timeout %v: want 50ms-10s", d)
 	}
-	v.Require(c.Election >= c.Heartbeat && c.Lease <= c.Heartbeat && (c.Lease == 0 || c.Lease >= 10*time.Millisecond),
-		"want 10ms <= lease %v <= heartbeat %v <= election %v", c.Lease, c.Heartbeat, c.Election)
+	heartbeat := c.heartbeat()
+	v.Require(c.Election >= heartbeat && c.Lease <= heartbeat && (c.Lease == 0 || c.Lease >= 10*time.Millisecond),
+		"want 10ms <= lease %v <= heartbeat %v <= election %v", c.Lease, heartbeat, c.Election)
 	v.Require(c.SnapshotThreshold >= 1, "snapshot threshold of %d entries: want at least 1", c.SnapshotThreshold)
 	return v.Err()
 }

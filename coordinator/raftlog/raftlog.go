@@ -160,7 +160,7 @@ func (l *Log) open(listener net.Listener) (err error) {
 func (l *Log) bootstrap() {
 	const warnInterval = 10 * time.Second    // between two warnings
 	next := time.Now().Add(warnInterval / 3) // the first one comes early, but not while a busy machine starts
-	for wait := time.Duration(0); ; wait = l.cfg.Heartbeat / 2 {
+	for wait := time.Duration(0); ; wait = l.cfg.heartbeat() / 2 {
 		select {
 		case <-time.After(wait):
 		case <-l.stop:
@@ -228,8 +228,8 @@ const commitTimeout = 500 * time.Millisecond
 func (l *Log) raftConfig() *raft.Config {
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(l.cfg.ID)
-	conf.HeartbeatTimeout, conf.ElectionTimeout = l.cfg.Heartbeat, l.cfg.Election
-	conf.LeaderLeaseTimeout = cmp.Or(l.cfg.Lease, l.cfg.Heartbeat)
+	conf.HeartbeatTimeout, conf.ElectionTimeout = l.cfg.heartbeat(), l.cfg.Election
+	conf.LeaderLeaseTimeout = cmp.Or(l.cfg.Lease, l.cfg.heartbeat())
 	conf.SnapshotThreshold, conf.TrailingLogs = l.cfg.SnapshotThreshold, l.cfg.KeepEntries
 	conf.CommitTimeout = commitTimeout
 	conf.NoLegacyTelemetry = true
@@ -397,7 +397,7 @@ func (l *Log) watch() {
 			if err := l.catchUp(l.raft.CurrentTerm()); err != nil {
 				l.log.Debug("leadership not reported yet: earlier entries are not applied", "err", err)
 				nowLeader, nowMine = "", false
-				retry.Reset(l.cfg.Heartbeat / 2)
+				retry.Reset(l.cfg.heartbeat() / 2)
 			}
 		}
 		if nowLeader != leader || nowMine != mine {

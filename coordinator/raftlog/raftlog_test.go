@@ -373,8 +373,9 @@ func TestConfigValidate(t *testing.T) {
 	for name, spoil := range map[string]func(*Config){
 		"id": func(c *Config) { c.ID = "B!" }, "peers": func(c *Config) { c.Peers = nil }, "dir": func(c *Config) { c.Dir = "" },
 		"address": func(c *Config) { c.Peers = map[string]string{"a": "nowhere"} },
-		"lease":   func(c *Config) { c.Lease = time.Second }, "heartbeat": func(c *Config) { c.Heartbeat = 0 },
+		"lease":   func(c *Config) { c.Lease = time.Minute }, "heartbeat": func(c *Config) { c.Heartbeat = 0 },
 		"snapshots": func(c *Config) { c.SnapshotThreshold = 0 },
+		"election":  func(c *Config) { c.Heartbeat, c.Election = 600*time.Millisecond, 500*time.Millisecond },
 	} {
 		bad := good
 		spoil(&bad)
@@ -384,5 +385,20 @@ func TestConfigValidate(t *testing.T) {
 		if _, err := Open(bad, Deps{}); err == nil {
 			t.Errorf("%s: opened", name)
 		}
+	}
+}
+
+// Such a configuration was valid while the default heartbeat was 300 ms.
+func TestShortElectionAloneIsValid(t *testing.T) {
+	cfg := DefaultConfig()
+	cfg.ID, cfg.Bind, cfg.Dir = "a", "127.0.0.1:0", t.TempDir()
+	cfg.Peers = map[string]string{"a": "127.0.0.1:1"}
+	cfg.Election = 400 * time.Millisecond
+	l, err := Open(cfg, Deps{Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Close(t.Context()); err != nil {
+		t.Error(err)
 	}
 }

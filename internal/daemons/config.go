@@ -360,7 +360,7 @@ type RaftConfig struct {
 	Dir       string            `koanf:"dir" doc:"directory for the Raft log, vote and snapshots"`
 	TLS       ops.TLSFiles      `koanf:"tls"`
 	Heartbeat time.Duration     `koanf:"heartbeat" doc:"time without a leader before a follower starts an election"`
-	Election  time.Duration     `koanf:"election" doc:"time a candidate waits for votes"`
+	Election  time.Duration     `koanf:"election" doc:"time a candidate waits for votes; caps the default heartbeat"`
 	Lease     time.Duration     `koanf:"lease" doc:"time a leader continues without a quorum; 0s uses heartbeat"`
 }
 

@@ -66,7 +66,6 @@ func DefaultOptions(dir string, log *slog.Logger) Options {
 	}
 	o.Zone.Etcd.TTL = 10 * time.Second
 	o.Zone.Zone.Sched.NodeTimeout = 15 * time.Second
-	o.Global.Raft.Heartbeat, o.Global.Raft.Election = time.Second, time.Second
 	o.Global.MergeInterval = 2 * time.Second // short, because there are few zones
 	o.Node.CompileWorkers = 1
 	o.Node.Node.Node.ByUse = true // all its daemons understand it

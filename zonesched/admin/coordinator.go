@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/base/fanout"
 	"github.com/rubato-faas/rubato/internal/base/places"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -137,13 +138,28 @@ func (c *Client) ReclaimCode(ctx context.Context, tenant string) ([]string, erro
 	return queryCoordinator[[]string](ctx, c, "reclaim", tenant)
 }
 
+// electionRetryInterval is how often a query is retried while the coordinators have no leader.
+const electionRetryInterval = 200 * time.Millisecond
+
+// requestStatus sends a query to the coordinators' leader. It waits for an election, for at most Timeout.
+func (c *Client) requestStatus(ctx context.Context, q *wire.Query, reply *wire.QueryReply) error {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	err := c.deps.Conn.Request(ctx, wire.SubjectStatus, q, reply)
+	for errors.Is(err, messaging.ErrNoResponders) && tasks.Sleep(ctx, electionRetryInterval) {
+		retried := c.deps.Conn.Request(ctx, wire.SubjectStatus, q, reply)
+		if retried == nil || ctx.Err() == nil { // otherwise the missing leader explains more than the timeout
+			err = retried
+		}
+	}
+	return err
+}
+
 func queryCoordinator[T any](ctx context.Context, c *Client, kind, arg string) (result T, err error) {
 	var reply wire.QueryReply
 	err = c.deps.Linked(ctx) // it has its own timeout: two round trips of a slow link can exceed Timeout
 	if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, Timeout)
-		defer cancel()
-		err = c.deps.Conn.Request(ctx, wire.SubjectStatus, &wire.Query{Kind: kind, Arg: arg, TakesZip: true}, &reply)
+		err = c.requestStatus(ctx, &wire.Query{Kind: kind, Arg: arg, TakesZip: true}, &reply)
 	}
 	switch {
 	case errors.Is(err, api.ErrCutOff):

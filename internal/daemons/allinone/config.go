@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
@@ -228,9 +227,6 @@ func (c *Config) Derive(file string) error {
 	if c.Metered {
 		s.Zone.Metered = true
 		s.Zone.CatalogInterval = meteredCatalogInterval
-	}
-	if c.place().Kind() == places.ControlPlane { // the defaults are near a round trip between continents
-		g.Raft.Heartbeat, g.Raft.Election = time.Second, time.Second
 	}
 	if c.place().Trusted() {
 		g.HubKeyFile, s.Zone.HubKeyFile = c.file(keyring.HubFile), c.file(keyring.HubFile)

@@ -133,7 +133,7 @@ func (z *Zone) Query(to, kind, arg string) (string, error) {
 		return "\x1f\x8b", nil
 	case kind == "printers", kind == "nodes" && arg == "largest":
 		return `[]`, nil
-	case kind == "versions":
+	case kind == "versions", kind == "history":
 		var versions []api.Function
 		if f, ok := z.Function(arg); ok {
 			versions = []api.Function{f, f}

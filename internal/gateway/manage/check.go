@@ -30,6 +30,9 @@ const (
 	// checkCopyTimeout is how long a check waits for a site to copy the code, if another zone can start the version.
 	// With checkMode.anywhere, it also limits the wait for a slow start.
 	checkCopyTimeout = 10 * time.Second
+	// checkZonesTimeout is how long a check waits for the coordinators' list of zones: as long as a change waits for
+	// their leader.
+	checkZonesTimeout = 6 * time.Second
 )
 
 // checkMode is the start check that a request asks for. See wire.Run.FastCheck and wire.Run.Discard. With
@@ -118,7 +121,12 @@ func (c *startCheck) stage(ctx context.Context) error {
 			zones = nil
 		}
 	}
-	zones = append(zones, c.zones.admin.Hosting(c.otherZones(ctx), c.f.Tenant)...)
+	others, err := c.otherZones(ctx)
+	if err != nil { // the commit might find a leader a moment later, and would deploy an untested version
+		return fmt.Errorf("the new version of %s was not deployed, because the zones that could test it are unknown: %w",
+			c.f.Name, err)
+	}
+	zones = append(zones, c.zones.admin.Hosting(others, c.f.Tenant)...)
 	return c.stageIn(ctx, zones, c.started)
 }
 
@@ -141,16 +149,22 @@ func (c *startCheck) stageNearby(ctx context.Context) error {
 	return stageIn(c.zones.own)
 }
 
-// otherZones returns the other zones in which the function may run, as far as they are known.
-func (c *startCheck) otherZones(ctx context.Context) []string {
+// otherZones returns the other zones in which the function may run.
+func (c *startCheck) otherZones(ctx context.Context) ([]string, error) {
 	if len(c.sites) > 0 && !c.f.HasZonePattern() {
 		sites := slices.Compact(slices.Sorted(slices.Values(c.sites)))
-		return slices.DeleteFunc(sites, func(zone string) bool { return zone == c.zones.own })
+		return slices.DeleteFunc(sites, func(zone string) bool { return zone == c.zones.own }), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, checkZonesTimeout)
 	defer cancel()
-	names, _ := c.zones.admin.OtherZones(ctx) // without coordinators, the deployment fails anyway
-	return fanout.Only(names...).Among(c.sites).Names
+	names, err := c.zones.admin.OtherZones(ctx)
+	if err != nil && !errors.Is(err, api.ErrCutOff) && ctx.Err() == nil { // a leader that hangs loses the first query
+		retried, retryErr := c.zones.admin.OtherZones(ctx)
+		if retryErr == nil {
+			names, err = retried, nil
+		}
+	}
+	return fanout.Only(names...).Among(c.sites).Names, err
 }
 
 // stageIn stages the version in zones. It returns at the first failure, and without MinWarm at the first success. It

@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
@@ -93,5 +94,43 @@ func TestStartCheckOfAWaveNeedsNoCoordinator(t *testing.T) {
 	skipped, err := check.run(t.Context())
 	if !errors.Is(err, api.ErrFunction) {
 		t.Errorf("skipped %q, error %v; want the failure of zone far", skipped, err)
+	}
+}
+
+// Only another zone can test the version, and the coordinators that know this zone have no leader for a while.
+func TestStartCheckWaitsForAnElection(t *testing.T) {
+	for election, want := range map[time.Duration]struct {
+		status int
+		text   string
+	}{
+		3 * time.Second:         {502, "did not start on node n"},
+		5500 * time.Millisecond: {502, "did not start on node n"},
+		time.Minute:             {503, "was not deployed, because the zones that could test it are unknown"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var electedAt time.Time // the election begins with the check
+			d := newFixture(t, "off")
+			d.admin = admintest.New("test", func(to, kind, _ string) (string, error) {
+				switch {
+				case to == "coordinator" && time.Now().Before(electedAt):
+					return "", messaging.ErrNoResponders
+				case to == "coordinator":
+					return `{"zones": [{"name": "far"}]}`, nil
+				case kind != "stage":
+					return "[]", nil
+				case to == "far":
+					return `{"state": "failed", "reason": "why", "node": "n"}`, nil
+				case electedAt.IsZero():
+					electedAt = time.Now().Add(election)
+				}
+				return `{"state": "skipped"}`, nil
+			})
+			d.rewire(t)
+			body := fmt.Sprintf(`{"runtime": "process", "artifact": %q}`, d.put("one"))
+			d.want(d.do("PUT", "/v1/functions/g?check=true", "", body), want.status, want.text)
+			if _, deployed := d.z.Deployed["default/g"]; deployed {
+				t.Errorf("an election of %v has let the broken version through", election)
+			}
+		})
 	}
 }

@@ -239,8 +239,6 @@ func (s *Functions) edgeNotice(ctx context.Context, f *api.Function) []string {
 	if len(s.limits.Placed(f).Sites) > 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
-	defer cancel()
 	if atEdge, _ := s.zones.admin.EdgeSitesRun(ctx, f.Tenant); !atEdge { // the coordinators have just replied
 		return nil
 	}

@@ -37,8 +37,6 @@ func (z zones) unproxied(ctx context.Context, f *api.Function) (warnings []strin
 	if f.S3 == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
-	defer cancel()
 	names := f.Sites
 	if len(names) == 0 || f.HasZonePattern() {
 		others, err := z.admin.OtherZones(ctx)
@@ -47,6 +45,8 @@ func (z zones) unproxied(ctx context.Context, f *api.Function) (warnings []strin
 		}
 		names = fanout.Only(append([]string{z.own}, others...)...).Among(f.Sites).Names
 	}
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
 	var offered []string
 	required := f.Requires()
 	for _, zone := range names {

@@ -85,11 +85,9 @@ func (z zones) placeable(ctx context.Context, f *api.Function) (silent []string,
 	if len(z.admin.Hosting(f.Sites, f.Tenant)) == 0 && len(f.Sites) > 0 {
 		return nil, z.checkHosts(f.Tenant, f.Sites...)
 	}
-	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
-	defer cancel()
 	nodes, largest, required := 0, 0, f.Requires()
 	var reasons []string
-	fits := func(zone string) bool {
+	fits := func(ctx context.Context, zone string) bool {
 		if !api.ZoneAllowed(f.Sites, zone) {
 			return false
 		}
@@ -108,14 +106,19 @@ func (z zones) placeable(ctx context.Context, f *api.Function) (silent []string,
 		}
 		return largest >= f.MemoryMB
 	}
-	if fits(z.own) { // the usual case: other zones need not be asked
+	anyFits := func(zones ...string) bool {
+		ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+		defer cancel()
+		return slices.ContainsFunc(zones, func(zone string) bool { return fits(ctx, zone) })
+	}
+	if anyFits(z.own) { // the usual case: other zones need not be asked
 		return nil, nil
 	}
-	others, err := z.admin.OtherZones(ctx)
+	others, err := z.admin.OtherZones(ctx) // it waits for an election
 	switch {
 	case err != nil:
 		return append(silent, "the coordinators"), nil
-	case slices.ContainsFunc(z.admin.Hosting(others, f.Tenant), fits):
+	case anyFits(z.admin.Hosting(others, f.Tenant)...):
 		return nil, nil
 	case len(silent) > 0 || nodes == 0:
 		return silent, nil

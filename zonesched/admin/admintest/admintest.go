@@ -4,6 +4,7 @@ package admintest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -17,6 +18,7 @@ import (
 // Responder returns the JSON or the error of a reply. to is the name of a zone for its leader, "coordinator", or
 // "node".
 // Nodes get the kinds "profile" and "logs"; the reply to the latter is one line of output. It is called concurrently.
+// With messaging.ErrNoResponders, there is no reply, and the request itself fails.
 type Responder func(to, kind, arg string) (string, error)
 
 // New returns the client of a standby of zone, whose own model is empty.
@@ -62,5 +64,8 @@ func (b bus) Request(_ context.Context, subject string, data []byte) ([]byte, er
 		q.Arg = fmt.Sprintf("%+v", *q.Profile)
 	}
 	reply, err := b.respond(to, q.Kind, q.Arg)
+	if errors.Is(err, messaging.ErrNoResponders) {
+		return nil, err
+	}
 	return wire.Encode(wire.NewQueryReply(&q, []byte(reply), err))
 }
