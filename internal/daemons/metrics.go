@@ -70,6 +70,11 @@ func (z *Zone) collect(m metrics) {
 	f := z.Daemon.Stats()
 	m.calls(&f)
 	m.breakers(&f)
+	if f.Results.Age > 0 || f.Results.Tenant != "" { // a standby has no statistics
+		m.gauge("rubato_zone_idempotency_retention_seconds",
+			"Age at which results of calls with an idempotency key are evicted; 600 unless the cache is full.",
+			f.Results.Age.Seconds())
+	}
 	m.schedules(z.Daemon.Ticker.Stats())
 	m.gauge("rubato_zone_secrets_without_key", "Stored secrets whose key this scheduler lacks.",
 		float64(z.secretsReport().WithoutKey()))

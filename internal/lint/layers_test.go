@@ -93,6 +93,7 @@ var beside = [][3]string{
 	{"testkit/vmtest", "testkit/*", "it needs root, and caches its image"},
 	{"zonesched", "zonesched/*", "the core is made of its parts"},
 	{"zonesched", "zonesched/internal/*", "likewise"},
+	{"zonesched/callers", "zonesched/internal/recent", "it caches the results of calls with a key"},
 	{"zonesched/zoned", "zonesched/zoned/*", "the daemon wires its components"},
 	{"zonesched/zoned", "source/sourced", "likewise"},
 	{"source/batch", "source", "it encodes the core's records, and decodes its results"},
@@ -175,7 +176,7 @@ var pure = []string{
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/delivery",
 	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule", "zonesched/reuse",
 	"zonesched/async", "zonesched/followup", "zonesched/activity", "setting", "meter", "source", "source/batch",
-	"switchback", "base/eta",
+	"switchback", "base/eta", "zonesched/internal/recent",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.

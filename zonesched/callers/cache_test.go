@@ -2,6 +2,7 @@ package callers
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 	"time"
 
@@ -9,62 +10,58 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-func TestCacheIsBounded(t *testing.T) {
-	a := newCache()
-	now := time.Unix(0, 0)
-	const most = maxCacheBytes / minEntryBytes
-	for i := range 2 * most {
-		a.put(&api.Keyed{Key: fmt.Sprint("k", i)}, &wire.Response{Result: make([]byte, 10)}, now)
+// remember lets c cache the result of call number i, as a standby decodes it.
+func remember(t *testing.T, c *Callers, now time.Time, i, resultBytes int) {
+	t.Helper()
+	k := api.NewKeyed(&api.Invocation{Tenant: "acme", Function: "f", IdemKey: fmt.Sprint(i)})
+	k.Digest = api.SHA256(nil)
+	encoded, err := wire.Encode(&wire.Kept{Call: k, Response: &wire.Response{
+		ID: fmt.Sprintf("%026d", i), Result: make([]byte, resultBytes), Timing: wire.Timing{Zone: "core", Node: "node-1"},
+	}})
+	var kept wire.Kept
+	if err == nil {
+		err = wire.Decode(encoded, &kept)
 	}
-	has := func(key string, at time.Time) bool { _, ok := a.get(key, at); return ok }
-	if len(a.byKey) != most || a.order.Len() != most || a.bytes != maxCacheBytes || has("k0", now) {
-		t.Fatalf("%d responses that count %d bytes", len(a.byKey), a.bytes)
+	if err != nil {
+		t.Fatal(err)
 	}
-	// A key is good again when its response is too old, also while nothing else pushes that out.
-	old := newCache()
-	old.put(&api.Keyed{Key: "k"}, &wire.Response{ID: "first"}, now)
-	late := now.Add(cacheTTL + time.Second)
-	old.put(&api.Keyed{Key: "k"}, &wire.Response{ID: "second"}, late)
-	if got, ok := old.get("k", late); !ok || got.response.ID != "second" || len(old.byKey) != 1 {
-		t.Fatalf("kept %+v of %d", got, len(old.byKey))
+	c.Step(now, &Event{Kind: EvRemember, Keyed: kept.Call, Response: kept.Response}, nil)
+}
+
+func TestBusyZoneKeepsSmallResultsForTheWholeTime(t *testing.T) {
+	const perSecond = 100
+	c, now, calls := New(), time.Unix(0, 0), int(perSecond*cacheTTL/time.Second)
+	for i := range calls {
+		now = now.Add(time.Second / perSecond)
+		remember(t, c, now, i, 100)
 	}
-	last := fmt.Sprint("k", 2*most-1)
-	if !has(last, now) || has(last, now.Add(cacheTTL+1)) {
-		t.Fatal("a response must be there until its time is over")
+	if kept := len(c.Remembered()); kept != calls || c.Retention(now) != (Retention{Age: cacheTTL}) {
+		t.Errorf("%d of %d results are kept, for %+v", kept, calls, c.Retention(now))
 	}
 }
 
-// A tenant that floods the zone with keys pushes out its own responses only, whether they are many or large.
-func TestAFloodOfKeysLeavesTheResultsOfOthers(t *testing.T) {
-	for name, size := range map[string]int{"many": 0, "large": 256 << 10} {
-		t.Run(name, func(t *testing.T) {
-			a, now, result := newCache(), time.Unix(0, 0), make([]byte, size)
-			put := func(tenant string, i int) {
-				key := &api.Keyed{Key: fmt.Sprint(tenant, i), Tenant: tenant}
-				a.put(key, &wire.Response{ID: key.Key, Result: result}, now)
-			}
-			const calls = 100 // of the neighbour, one a second
-			for i := range calls {
-				put("neighbour", i)
-				for j := range 100 {
-					put("greedy", i*100+j)
-				}
-				now = now.Add(time.Second)
-			}
-			for i := range calls {
-				key := fmt.Sprint("neighbour", i)
-				if k, ok := a.get(key, now); !ok || k.response.ID != key {
-					t.Fatalf("the response of call %d is gone", i)
-				}
-			}
-			if _, ok := a.get("greedy9999", now); !ok || a.bytes > maxCacheBytes || a.bytes < maxCacheBytes*9/10 {
-				t.Errorf("%d responses that count %d bytes, the last of the flood: %v", len(a.byKey), a.bytes, ok)
-			}
-			now = now.Add(cacheTTL + time.Second)
-			put("late", 0)
-			if len(a.byKey) != 1 || a.order.Len() != 1 || len(a.owners) != 1 || len(a.most) != 1 {
-				t.Errorf("when all others are too old: %+v", a)
-			}
-		})
+func TestFullCacheTakesAboutItsLimitOfMemory(t *testing.T) {
+	heap := func() float64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return float64(stats.HeapAlloc)
+	}
+	for resultBytes, calls := range map[int]int{10: 120_000, 32 << 10: 3000} {
+		c, now, before := New(), time.Unix(0, 0), heap()
+		for i := range calls {
+			now = now.Add(time.Millisecond)
+			remember(t, c, now, i, resultBytes)
+		}
+		if share := (heap() - before) / maxCacheBytes; share < 0.8 || share > 1.2 {
+			t.Errorf("results of %d bytes take %.2f times the limit", resultBytes, share)
+		}
+		want := Retention{Age: time.Duration(len(c.Remembered())) * time.Millisecond, Tenant: "acme"}
+		if got := c.Retention(now); got != want {
+			t.Errorf("the retention is %+v, want %+v", got, want)
+		}
+		if got := c.Retention(now.Add(2 * evictionWindow)); got.Age != cacheTTL {
+			t.Errorf("after the burst, the retention is %+v", got)
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/internal/recent"
 )
 
 // maxJoined limits the callers that wait for one call.
@@ -26,9 +27,9 @@ type Callers struct {
 	epoch   api.Epoch // under which this scheduler leads, or has led last
 	leads   bool
 	calls   map[string]*call
-	byKey   map[string]string // idempotency key (api.Keyed.Key) -> id of the call in progress
-	joined  map[string]string // id of a caller that joined a call -> id of that call
-	results *cache
+	byKey   map[string]string                // idempotency key (api.Keyed.Key) -> id of the call in progress
+	joined  map[string]string                // id of a caller that joined a call -> id of that call
+	results *recent.Cache[string, wire.Kept] // by idempotency key
 }
 
 // call is a call in progress, with everybody who waits for it.
@@ -52,7 +53,8 @@ type caller struct {
 // New makes the callers of a scheduler that has just started.
 func New() *Callers {
 	return &Callers{
-		calls: map[string]*call{}, byKey: map[string]string{}, joined: map[string]string{}, results: newCache(),
+		calls: map[string]*call{}, byKey: map[string]string{}, joined: map[string]string{},
+		results: recent.New[string, wire.Kept](cacheTTL, maxCacheBytes),
 	}
 }
 
@@ -119,11 +121,9 @@ func (c *Callers) Step(now time.Time, ev *Event, out []Action) []Action {
 			return c.remember(now, ev.Keyed, "", ev.Response, out)
 		}
 	case EvRemember:
-		c.results.put(ev.Keyed, ev.Response, now)
+		c.cache(now, ev.Keyed, ev.Response)
 	case EvPurge:
-		for c.results.owners[ev.ID] != nil {
-			c.results.drop(c.results.owners[ev.ID])
-		}
+		c.results.Purge(ev.ID)
 	case EvStop:
 		for _, id := range slices.Sorted(maps.Keys(c.calls)) {
 			out = c.complete(now, id, &wire.Response{ID: id, Code: api.CodeUnavailable, RetryMs: 100,
@@ -154,8 +154,8 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 			Message: "the zone has another leader"})
 	}
 	if ar.Async && inv.Keyed == nil { // an earlier leader may have forwarded it
-		if before, ok := c.results.get(KeyedByID(inv).Keyed.Key, now); ok {
-			return respond(before.response)
+		if before, ok := c.results.Get(now, KeyedByID(inv).Keyed.Key); ok {
+			return respond(before.Response)
 		}
 	}
 	if inv.Keyed != nil {
@@ -180,11 +180,11 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 	}
 	p := c.calls[inv.ID]
 	switch {
-	case ar.Closing:
-		return reject(api.CodeUnavailable, "this scheduler is stopping", 100)
-	case p != nil && ar.Resumed && p.from == inv.Forwarded: // its response was lost, not the call
+	case p != nil && ar.Resumed && p.from == inv.Forwarded: // its sender has lost track of it
 		p.waiters = append(p.waiters, waiter)
 		return out
+	case ar.Closing:
+		return reject(api.CodeUnavailable, "this scheduler is stopping", 100)
 	case p != nil:
 		return reject(api.CodeExists, inProgress, 0)
 	}
@@ -200,14 +200,14 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 // the key is new. The response can also be a rejection.
 func (c *Callers) earlier(now time.Time, inv *api.Invocation) (*wire.Response, *call) {
 	k := inv.Keyed
-	before, cached := c.results.get(k.Key, now)
+	before, cached := c.results.Get(now, k.Key)
 	p := c.calls[c.byKey[k.Key]]
 	switch {
-	case cached && !before.call.Same(k) || !cached && p != nil && !p.keyed.Same(k):
+	case cached && !before.Call.Same(k) || !cached && p != nil && !p.keyed.Same(k):
 		return Rejection(inv.ID, api.CodeMismatch,
 			"the idempotency key was used with another payload or other inputs: a new call needs a new key", 0), nil
 	case cached:
-		return before.response, nil
+		return before.Response, nil
 	case p != nil && len(p.waiters) >= maxJoined:
 		return Rejection(inv.ID, api.CodeOverloaded,
 			fmt.Sprintf("%d callers already wait for this idempotency key", maxJoined), 1000), nil
@@ -309,15 +309,9 @@ func (c *Callers) remember(now time.Time, call *api.Keyed, from string, a *wire.
 	if !cacheable(a) || call.Event && failed(a) {
 		return out
 	}
-	c.results.put(call, a, now)
+	c.cache(now, call, a)
 	return append(out, Action{Kind: ActReplicate, Keyed: call, Response: a, To: from})
 }
 
 // Remembered returns what another scheduler of the zone needs to know after it has started, oldest first.
-func (c *Callers) Remembered() (out []wire.Kept) {
-	for e := c.results.order.Front(); e != nil; e = e.Next() {
-		k := e.Value.(*entry)
-		out = append(out, wire.Kept{Call: k.call, Response: k.response})
-	}
-	return out
-}
+func (c *Callers) Remembered() []wire.Kept { return slices.Collect(c.results.Values) }

@@ -20,6 +20,8 @@ import (
 const (
 	// maxSkew is how far a site's clock may be from the hub's. The comparison includes the delay of a slow link.
 	maxSkew = 30 * time.Second
+	// minRetention is how long the results of calls with an idempotency key must be kept to cover a client's retries.
+	minRetention = time.Minute
 	// markInterval is the time between two increments of api.DiskMark.Now. A copy that is younger passes for a restart.
 	markInterval = 5 * time.Minute
 	// Counting dead letters lists all objects. The pause after that is at least lettersInterval, and lettersPause times
@@ -49,6 +51,13 @@ func (s *scheduler) problems() zoneview.Problems {
 	all := s.view.Problems(time.Now())
 	if s.deps.HealthCheck != nil {
 		all.Add(s.cfg.Name, s.deps.HealthCheck().Remarks...)
+	}
+	if r := s.sessions.Callers.Core.Retention(time.Now()); r.Age < minRetention {
+		all.Add("", wire.Remark{
+			Problem: fmt.Sprintf("its cache for idempotency keys is full, so retries of tenant %s run again after %v",
+				r.Tenant, r.Age.Round(time.Second)),
+			Fix: "Return smaller results, use keys only where needed, or spread the calls over more zones.",
+		})
 	}
 	if s.health.skew == nil {
 		return all

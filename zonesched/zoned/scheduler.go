@@ -39,6 +39,8 @@ type Stats struct {
 	Used    zoneview.Usage
 	Waiting breaker.WaitingView
 	Forest  breaker.ForestView
+	// Results says how long the results of calls with an idempotency key are kept.
+	Results callers.Retention
 }
 
 // scheduler feeds the core and executes its actions. It implements session.Loop and catalogcache.Listener.
@@ -207,7 +209,8 @@ func (s *scheduler) tick() {
 	s.confirmLeadership(time.Now())
 	s.broadcastDenyList(time.Now())
 	if c := s.view; s.leads() {
-		s.stats.Store(&Stats{c.Counters(), c.Load(), c.Usage(), c.WaitingBreaker(), c.ForestBreaker()})
+		results := s.sessions.Callers.Core.Retention(time.Now())
+		s.stats.Store(&Stats{c.Counters(), c.Load(), c.Usage(), c.WaitingBreaker(), c.ForestBreaker(), results})
 	}
 }
 

@@ -4,10 +4,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched/callers"
 )
@@ -20,12 +22,25 @@ func (m *Manager) FetchResults() {
 	}
 }
 
-// ResendResults sends all kept results to the standbys, and returns their number.
+// Results are resent in batches, with a pause after each. All at once would overflow the standbys' subscriptions.
+const (
+	resendBatch = 500
+	resendPause = 10 * time.Millisecond
+)
+
+// ResendResults begins to send all kept results to the standbys, and returns their number.
 func (c *Callers) ResendResults() int {
-	all := c.Core.Remembered()
-	for i := range all {
-		c.env.Conn.Send(wire.SubjectLeader(c.env.Zone, "kept"), &all[i])
-	}
+	all, subject := c.Core.Remembered(), wire.SubjectLeader(c.env.Zone, "kept")
+	c.env.Tasks.Go(func() {
+		for batch := range slices.Chunk(all, resendBatch) {
+			for i := range batch {
+				c.env.Conn.Send(subject, &batch[i])
+			}
+			if !tasks.Sleep(c.env.Tasks.Ctx, resendPause) {
+				return
+			}
+		}
+	})
 	return len(all)
 }
 
