@@ -93,15 +93,34 @@ const openTimeout = 30 * time.Second
 // minBulkPing is the shortest ping interval of the bulk connection. On a slow link, its pings queue behind chunks.
 const minBulkPing = 10 * time.Second
 
+// A daemon with several servers leaves one that is silent for this long.
+const (
+	// silenceTimeout leaves a node half of the default node_timeout to reconnect and report.
+	silenceTimeout = 1500 * time.Millisecond
+	// schedulerSilenceTimeout lets a leader reconnect before its standbys replace it, after the default leader_timeout.
+	schedulerSilenceTimeout = 750 * time.Millisecond
+)
+
+// leaveSilentServer returns cfg with a timeout for silent servers. An operator who has raised ping_interval expects
+// servers to be slow, so the pings alone decide then.
+func leaveSilentServer(cfg natsbus.Config, timeout time.Duration) natsbus.Config {
+	if cfg.PingInterval <= natsbus.DefaultConfig().PingInterval {
+		cfg.SilenceTimeout = timeout
+	}
+	return cfg
+}
+
 func connect(ctx context.Context, cfg natsbus.Config, stores StoreConfig, log *slog.Logger) (*connection, error) {
-	bus, err := dial(ctx, cfg, log)
+	bus, err := dial(ctx, natsbus.Connect, cfg, log)
 	if err != nil {
 		return nil, err
 	}
 	c := &connection{bus: bus}
 	cfg.Name += "-bulk"
 	cfg.PingInterval = max(cfg.PingInterval, minBulkPing)
-	if c.bulk, err = dial(ctx, cfg, log.With("connection", "bulk")); err != nil { // the server may limit connections
+	cfg.SilenceTimeout = 0
+	c.bulk, err = dial(ctx, bus.ConnectBeside, cfg, log.With("connection", "bulk"))
+	if err != nil { // the server may limit connections
 		log.Warn("no second connection to NATS: transfers of objects will delay calls", "err", err)
 		c.bulk = bus
 	}
@@ -118,12 +137,15 @@ func connect(ctx context.Context, cfg natsbus.Config, stores StoreConfig, log *s
 
 // dial returns as soon as ctx is done. The NATS client cannot be canceled, and waits for each unresponsive server in
 // turn.
-func dial(ctx context.Context, cfg natsbus.Config, log *slog.Logger) (*natsbus.Bus, error) {
+func dial(
+	ctx context.Context, connect func(natsbus.Config, *slog.Logger) (*natsbus.Bus, error), cfg natsbus.Config,
+	log *slog.Logger,
+) (*natsbus.Bus, error) {
 	var bus *natsbus.Bus
 	done := make(chan error)
 	go func() {
 		var err error
-		bus, err = natsbus.Connect(cfg, log)
+		bus, err = connect(cfg, log)
 		select {
 		case done <- err:
 		case <-ctx.Done():

@@ -75,7 +75,8 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		}
 	}()
 	name := "zone-" + cfg.Zone.Zone + "-" + cfg.Zone.Name
-	if err = z.connect(ctx, cfg.NATS, name, cfg.Store.at(cfg.Site)); err != nil {
+	silence := min(max(cfg.Zone.LeaderTimeout*3/4, schedulerSilenceTimeout), silenceTimeout)
+	if err = z.connect(ctx, leaveSilentServer(cfg.NATS, silence), name, cfg.Store.at(cfg.Site)); err != nil {
 		return nil, err
 	}
 	if err = z.serveCertificates(ctx); err != nil {
@@ -332,7 +333,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		return nil, err
 	}
 	name := "node-" + cfg.Node.Zone + "-" + cfg.Node.Name
-	if err = n.connect(ctx, cfg.NATS, name, cfg.Store.at(cfg.Site)); err != nil {
+	if err = n.connect(ctx, leaveSilentServer(cfg.NATS, silenceTimeout), name, cfg.Store.at(cfg.Site)); err != nil {
 		return nil, err
 	}
 	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
@@ -447,7 +448,7 @@ func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn n
 			g.close()
 		}
 	}()
-	if err = g.connect(ctx, cfg.NATS, "global-"+cfg.Raft.ID, cfg.Store); err != nil {
+	if err = g.connect(ctx, leaveSilentServer(cfg.NATS, silenceTimeout), "global-"+cfg.Raft.ID, cfg.Store); err != nil {
 		return nil, err
 	}
 	g.conn.health = health.New(cfg.Raft.Dir, cfg.HTTP.TLS, cfg.Raft.TLS, ops.TLSFiles(cfg.NATS.TLS))

@@ -42,7 +42,11 @@ type Config struct {
 	// messages.
 	ReconnectBufBytes int `koanf:"reconnect_buf_bytes" doc:"buffer for outgoing messages while disconnected"`
 	// PingInterval is how often the connection is checked (default 3s). Two missed replies close it.
-	PingInterval time.Duration `koanf:"ping_interval" doc:"ping interval; two missed replies close the connection"`
+	PingInterval time.Duration `koanf:"ping_interval" doc:"ping interval; above 3s, a silent server is not left early"`
+	// SilenceTimeout is how long a server may send nothing before the bus moves to another one (0: only PingInterval
+	// applies). The bus then pings three times within it. It has no effect without several URLs. Leave it at 0 for a
+	// connection that carries large transfers, since its pings queue behind them.
+	SilenceTimeout time.Duration `koanf:"-"`
 
 	// PendingMsgs and PendingBytes limit the messages that wait for a slow handler, for each subscription (default
 	// 65536 messages, 64 MiB). Further messages are dropped, with a warning in the log.
@@ -126,8 +130,22 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
+// leavesSilentServer reports whether SilenceTimeout applies.
+func (c *Config) leavesSilentServer() bool { return c.hasChoice() && c.SilenceTimeout > 0 }
+
+// pings returns how often the library pings, and how many pings may have no reply. More frequent pings do not shorten
+// the time after which that closes the connection.
+func (c *Config) pings() (interval time.Duration, outstanding int) {
+	interval = c.PingInterval
+	if c.leavesSilentServer() {
+		interval = min(interval, max(c.SilenceTimeout/3, time.Millisecond))
+	}
+	return interval, int(2 * c.PingInterval / interval)
+}
+
 // options returns the options for the client library.
 func (c *Config) options(log *slog.Logger, denied *denials) ([]nats.Option, error) {
+	pingInterval, maxPings := c.pings()
 	opts := []nats.Option{
 		nats.Name(c.Name),
 		nats.Timeout(c.ConnectTimeout),
@@ -136,16 +154,13 @@ func (c *Config) options(log *slog.Logger, denied *denials) ([]nats.Option, erro
 		nats.ReconnectWait(c.ReconnectWait),
 		nats.ReconnectJitter(c.ReconnectJitter, c.ReconnectJitter),
 		nats.ReconnectBufSize(c.ReconnectBufBytes),
-		nats.PingInterval(c.PingInterval),
-		nats.MaxPingsOutstanding(2),
+		nats.PingInterval(pingInterval),
+		nats.MaxPingsOutstanding(maxPings),
 		nats.DrainTimeout(c.DrainTimeout),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) {
 			if err != nil { // nil after our own Close
 				log.Warn("NATS connection lost", "err", err)
 			}
-		}),
-		nats.ReconnectHandler(func(nc *nats.Conn) {
-			log.Info("NATS connection restored", "url", nc.ConnectedUrlRedacted())
 		}),
 		nats.ErrorHandler(func(_ *nats.Conn, sub *nats.Subscription, err error) {
 			denied.note(err)

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -34,20 +35,29 @@ type Bus struct {
 	done    chan struct{} // closed when the connection is closed for good
 	denials denials
 
+	// These are only used if there are several servers.
+	sockets  sockets
+	position atomic.Pointer[position]
+	first    *Bus                // that this one follows, or nil; see ConnectBeside
+	second   atomic.Pointer[Bus] // that follows this one
+
 	mu     sync.Mutex
 	closed bool
-	loops  sync.WaitGroup // goroutines of all subscriptions, also of stopped ones, and followNearest
+	loops  sync.WaitGroup // goroutines of all subscriptions, also of stopped ones, followNearest and watchSilence
 }
 
 var _ messaging.Bus = (*Bus)(nil)
 
 // Connect connects to one of the servers. It fails if none responds, so that a daemon with a wrong address does not
 // start. After that, the bus reconnects for as long as it takes.
-func Connect(cfg Config, log *slog.Logger) (*Bus, error) {
+func Connect(cfg Config, log *slog.Logger) (*Bus, error) { return connect(cfg, log, nil) }
+
+// connect makes a connection that follows first, unless that is nil.
+func connect(cfg Config, log *slog.Logger, first *Bus) (*Bus, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("natsbus connect: %w", err)
 	}
-	b := &Bus{cfg: cfg, done: make(chan struct{})}
+	b := &Bus{cfg: cfg, done: make(chan struct{}), first: first}
 	opts, err := cfg.options(log, &b.denials)
 	if err != nil {
 		return nil, err
@@ -57,18 +67,39 @@ func Connect(cfg Config, log *slog.Logger) (*Bus, error) {
 			log.Error("NATS connection closed for good", "err", err)
 		}
 		close(b.done)
+	}), nats.ReconnectHandler(func(nc *nats.Conn) {
+		log.Info("NATS connection restored", "url", nc.ConnectedUrlRedacted())
+		b.connected(nc)
 	}))
-	urls, ordering := cfg.byDistance()
-	nc, err := nats.Connect(strings.Join(urls, ","), append(opts, ordering...)...)
+	urls, choosing := b.choice()
+	nc, err := nats.Connect(strings.Join(urls, ","), append(opts, choosing...)...)
 	if err != nil {
 		return nil, fmt.Errorf("natsbus connect %s: %w: %w",
 			strings.Join(redact(cfg.URLs), ","), api.ErrUnavailable, explain(err))
 	}
 	b.nc = nc
-	if cfg.hasChoice() {
+	b.connected(nc)
+	if cfg.hasChoice() && first == nil {
 		b.loops.Go(func() { b.followNearest(log) })
 	}
+	if cfg.leavesSilentServer() {
+		b.loops.Go(func() { b.watchSilence(log) })
+	}
 	return b, nil
+}
+
+// choice returns the URLs, and the options with which the library chooses among them.
+func (b *Bus) choice() (urls []string, opts []nats.Option) {
+	switch {
+	case !b.cfg.hasChoice():
+		return b.cfg.URLs, nil
+	case b.first != nil:
+		urls, opts = b.first.following(&b.cfg)
+	default:
+		urls, opts = b.cfg.byDistance()
+	}
+	b.sockets.dialer.Timeout = b.cfg.ConnectTimeout
+	return urls, append(opts, nats.SetCustomDialer(&b.sockets))
 }
 
 // explain adds a hint to an error during the TLS handshake. A server that rejects the client's certificate closes the

@@ -3,6 +3,7 @@ package natsbus
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/nats-io/nats.go"
 
@@ -15,9 +16,6 @@ func (c *Config) hasChoice() bool { return c.InProcess == nil && len(c.URLs) > 1
 
 // byDistance returns the URLs and the options that prefer near servers. Among equally near ones, the library chooses.
 func (c *Config) byDistance() ([]string, []nats.Option) {
-	if !c.hasChoice() {
-		return c.URLs, nil
-	}
 	servers := nearest.Measure(context.Background(), c.URLs...)
 	if !nearest.Differ(servers) {
 		return c.URLs, nil
@@ -29,12 +27,13 @@ func (c *Config) byDistance() ([]string, []nats.Option) {
 func (b *Bus) followNearest(log *slog.Logger) {
 	ctx, cancel := tasks.CancelOn(context.Background(), b.done)
 	defer cancel()
-	nearest.Follow(ctx, &movableConn{nc: b.nc, log: log}, b.cfg.URLs)
+	nearest.Follow(ctx, &movableConn{nc: b.nc, second: &b.second, log: log}, b.cfg.URLs)
 }
 
 // movableConn implements nearest.Conn.
 type movableConn struct {
 	nc       *nats.Conn
+	second   *atomic.Pointer[Bus] // it moves too
 	log      *slog.Logger
 	received uint64 // messages, at the last call of Busy
 }
@@ -51,6 +50,9 @@ func (c *movableConn) Server() nearest.Server {
 func (c *movableConn) Busy() bool {
 	before := c.received
 	c.received = c.nc.Stats().InMsgs
+	if second := c.second.Load(); second != nil {
+		c.received += second.nc.Stats().InMsgs
+	}
 	return c.received != before
 }
 
