@@ -21,7 +21,7 @@ const TickInterval = 250 * time.Millisecond
 const (
 	// EvArrive: a call came from a gateway or from another zone. Call; if it was forwarded, GrantID, GrantEpoch, and Epoch
 	// of the leader that has sent it; Resumed if an earlier leader had it; HeldFor if it has waited for its limit in a
-	// queue.
+	// queue. Remote if it came from another scheduler of the zone. FirstLeader is that of wire.Invoke.
 	EvArrive EventKind = iota
 	// EvCompletion: a node reports the completion of a dispatch. Completion.
 	EvCompletion
@@ -101,41 +101,43 @@ var eventNames = [...]string{
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not
 // change.
 type Event struct {
-	Kind       EventKind
-	ID         string
-	Gen        uint32
-	Reason     string
-	Count      int
-	Call       *api.Invocation
-	GrantID    uint64
-	GrantEpoch api.Epoch
-	Resumed    bool
-	FastCheck  bool
-	Discard    bool
-	AtHome     bool // with EvStage, see admin.StageRequest
-	HeldFor    time.Duration
-	Held       []zoneview.HeldCall
-	Err        error
-	Completion *wire.Completion
-	Heartbeat  *wire.Heartbeat
-	Objects    *wire.Objects
-	Response   *wire.Response
-	Predictor  Predictor
-	Functions  []api.Function
-	Published  []api.Function
-	Deleted    []string
-	MaxRunning map[string]int
-	Restarts   map[string]uint64
-	Eager      map[string]bool
-	Secrets    []SecretState
-	Accounts   map[string]*api.Account // by tenant; nil for one that has none any more
-	Histories  []StoredHistory
-	Epoch      api.Epoch
-	Shares     []api.Share
-	Grant      *wire.Grant
-	Receipt    *wire.Receipt
-	Stream     *wire.StreamUse
-	Spending   Spending
+	Kind        EventKind
+	ID          string
+	Gen         uint32
+	Reason      string
+	Count       int
+	Call        *api.Invocation
+	GrantID     uint64
+	GrantEpoch  api.Epoch
+	Resumed     bool
+	Remote      bool
+	FirstLeader api.Epoch
+	FastCheck   bool
+	Discard     bool
+	AtHome      bool // with EvStage, see admin.StageRequest
+	HeldFor     time.Duration
+	Held        []zoneview.HeldCall
+	Err         error
+	Completion  *wire.Completion
+	Heartbeat   *wire.Heartbeat
+	Objects     *wire.Objects
+	Response    *wire.Response
+	Predictor   Predictor
+	Functions   []api.Function
+	Published   []api.Function
+	Deleted     []string
+	MaxRunning  map[string]int
+	Restarts    map[string]uint64
+	Eager       map[string]bool
+	Secrets     []SecretState
+	Accounts    map[string]*api.Account // by tenant; nil for one that has none any more
+	Histories   []StoredHistory
+	Epoch       api.Epoch
+	Shares      []api.Share
+	Grant       *wire.Grant
+	Receipt     *wire.Receipt
+	Stream      *wire.StreamUse
+	Spending    Spending
 
 	PolicyName   string
 	PolicyConfig policy.Config

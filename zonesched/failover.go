@@ -8,6 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
@@ -19,6 +20,7 @@ import (
 func (z *Zone) lead(now time.Time, epoch api.Epoch, after bool, out []Action) []Action {
 	out = z.expire(now, out) // before the first calls: the sandboxes of a node that failed long ago still look free
 	z.term.Begin(now, epoch, after)
+	z.term.Forgot(int64(z.drained.At(now)))
 	z.records.impact = zoneview.FailoverImpact{}
 	z.expectedKeys = map[string]*node{}
 	for _, n := range z.fleet.nodes {
@@ -42,7 +44,7 @@ func (z *Zone) lead(now time.Time, epoch api.Epoch, after bool, out []Action) []
 			})
 		}
 	}
-	return append(z.askZones(out), Action{Kind: ActHello})
+	return append(z.askZones(now, out), Action{Kind: ActHello})
 }
 
 // depose ends the leadership. All calls leave: their gateways resume them at the next leader, which learns from the
@@ -86,7 +88,19 @@ func (z *Zone) reported(now time.Time, n *node, hb *wire.Heartbeat, out []Action
 	if len(hb.Ended) < hb.Unacked { // an older node does not name them
 		z.term.Miss()
 	}
+	if justStarted := hb.WantsHello && hb.Calls == 0; !justStarted { // such a node sends no horizon yet, and needs none
+		z.term.Forgot(hb.Horizon)
+	}
 	return z.reportReceived(now, &n.health.silent, out)
+}
+
+// noteDraining keeps the horizon of a node that drains, also on a standby. That node may be gone before the next term,
+// and its last report may precede its last acknowledgements.
+func (z *Zone) noteDraining(now time.Time, hb *wire.Heartbeat) {
+	z.drained.Add(now, callid.Horizon(hb.Horizon))
+	for _, id := range hb.Known() {
+		z.drained.Add(now, callid.HorizonOf(id))
+	}
 }
 
 // inherited describes a call that the node has from an earlier leader.
@@ -122,7 +136,13 @@ func (z *Zone) reportReceived(now time.Time, silent *bool, out []Action) []Actio
 
 // mayHaveRun reports whether an earlier leader may have started the call. A caller may retry one with an idempotency
 // key at any gateway.
-func mayHaveRun(ev *Event) bool { return ev.Resumed || ev.Call.Retryable() }
+func (c *call) mayHaveRun() bool { return c.resumed || c.inv.Retryable() }
+
+// hasResponded reports whether a resumed call of this zone has completed here. Its response was lost.
+func (z *Zone) hasResponded(inv *api.Invocation) bool {
+	before, _ := z.records.Get(inv.ID)
+	return inv.Forwarded == "" && before.Ended && before.Kind != api.DecisionRefused.String()
+}
 
 // park lets a call wait until the nodes have reported. It returns false if it need not wait. ran: an earlier leader may
 // have started it.
@@ -177,9 +197,22 @@ func (z *Zone) inDoubt(now time.Time, c *call) bool {
 	if !c.once() {
 		return false
 	}
-	return c.responded || // a late report may still show it as running
-		z.term.LedFor(now) >= term.InheritFor || // its node may have forgotten it
-		!z.term.Knows(c.inv.ID) && (c.inv.MayHaveEnded || !z.term.Complete(now) || z.peers.mayBeElsewhere(now, c.inv))
+	if c.responded { // a late report may still show it as running
+		return true
+	}
+	if z.term.LedFor(now) >= term.InheritFor { // its node may have forgotten it
+		return true
+	}
+	if z.term.Knows(c.inv.ID) {
+		return false
+	}
+	return !z.term.Complete(now) || z.mayHaveEnded(now, c) || z.peers.mayBeElsewhere(now, c)
+}
+
+// mayHaveEnded reports whether the call's gateway may have missed an earlier leader's response, and the witnesses may
+// have forgotten the call since.
+func (z *Zone) mayHaveEnded(now time.Time, c *call) bool {
+	return c.inv.MayHaveEnded && term.MayHaveForgotten(z.term.Horizon(), c.inv.ID, now.Sub(c.arrived))
 }
 
 const inDoubtMessage = "the zone's leader failed while it had the call; the call may or may not have run"
@@ -196,7 +229,7 @@ func (z *Zone) resume(now time.Time, c *call, out []Action) ([]Action, bool) {
 		return out, false
 	}
 	n := z.fleet.byName[before.Node]
-	switch before.Next(n.asWitness(c.inv.ID), c.once(), c.inv.MayHaveEnded) {
+	switch before.Next(n.asWitness(c.inv.ID), c.once(), z.mayHaveEnded(now, c)) {
 	case term.AtNode:
 		return z.resumeOn(now, c, n, before.Attempt, out), true
 	case term.AtZone:

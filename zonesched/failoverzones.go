@@ -6,8 +6,16 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
+
+// A zone that runs another zone's call is a witness for that zone's next leader, like a node. The new leader asks each
+// zone that has granted it capacity which of its calls that zone has, and asks until it has a reply:
+//   - A zone without a leader, or with one that hangs, is asked again. Its next leader replies when its own nodes have
+//     reported or are lost.
+//   - The leader gives up at its deadline for witnesses, or when the zone has been silent for as long as a lost node.
+//     Any call may then be there.
 
 // HeldFor lists the calls of another zone, whose new leader asks for them. From then on, this zone takes no calls from
 // earlier leaders of that zone, because the new one would not know of them.
@@ -23,52 +31,44 @@ func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zone
 			out = append(out, zoneview.HeldCall{ID: id, Key: inv.Keyed.KeyOf()})
 		}
 	}
-	for _, e := range z.grantor.ended {
-		if e.zone == zone && now.Sub(e.at) < term.InheritFor {
-			out = append(out, zoneview.HeldCall{ID: e.id, Ended: true})
+	for _, e := range z.served.forwarded {
+		if e.from == zone && now.Sub(e.at) < term.InheritFor {
+			_, kept := z.served.responses.Get(now, e.callKey)
+			out = append(out, zoneview.HeldCall{ID: e.id, Ended: !kept || !z.served.known[e.callKey]})
 		}
 	}
 	inherited := z.term.KeysFrom(zone)
 	for _, id := range sortedKeys(inherited) {
 		out = append(out, zoneview.HeldCall{ID: id, Key: inherited[id]})
 	}
-	if z.term.LedFor(now) < term.InheritFor {
-		out = append(out, zoneview.HeldCall{Retry: z.awaitsNodes(now)})
+	if gap, incomplete := z.heldGap(now, zone); incomplete {
+		out = append(out, gap)
 	}
 	return out
+}
+
+// heldGap says which recent calls of another zone HeldFor may lack: those that completed before this term, and those
+// that were forgotten early.
+func (z *Zone) heldGap(now time.Time, zone string) (gap zoneview.HeldCall, incomplete bool) {
+	horizon := callid.NoneForgotten
+	if forgotten, exists := z.served.forgotten[zone]; exists && now.Sub(forgotten.last) < term.InheritFor {
+		horizon = forgotten.horizon
+		incomplete = true
+	}
+	if z.term.LedFor(now) < term.InheritFor {
+		if z.awaitsNodes(now) {
+			return zoneview.HeldCall{Retry: true}, true
+		}
+		horizon = horizon.With(callid.Horizon(z.term.Horizon()))
+		incomplete = true
+	}
+	return zoneview.HeldCall{Horizon: int64(horizon)}, incomplete
 }
 
 // awaitsNodes reports whether this new leader still waits for nodes to report their calls. Other zones do not count:
 // two new leaders would wait for each other.
 func (z *Zone) awaitsNodes(now time.Time) bool {
-	silent := func(n *node) bool { return n.health.silent }
-	return z.term.AwaitsUnknown(now) ||
-		z.term.LedFor(now) < term.ReportTimeout && slices.ContainsFunc(z.fleet.nodes, silent)
-}
-
-// endedHere is a call of another zone that has completed in this one.
-type endedHere struct {
-	id, zone string
-	at       time.Time
-}
-
-// endedHere remembers that a call of another zone has completed. If there are more than MaxCalls, the oldest is
-// forgotten.
-func (gr *grantor) endedHere(now time.Time, inv *api.Invocation) {
-	old := gr.ended
-	for len(old) > 0 && (now.Sub(old[0].at) >= term.InheritFor || len(old) >= gr.cfg.MaxCalls) {
-		old = old[1:]
-	}
-	gr.ended = append(old, endedHere{inv.ID, inv.Forwarded, now})
-}
-
-// hasResponded reports whether a resumed call has completed here. Its result was lost.
-func (z *Zone) hasResponded(inv *api.Invocation) bool {
-	if inv.Forwarded != "" { // records are overwritten sooner
-		return slices.ContainsFunc(z.grantor.ended, func(e endedHere) bool { return e.id == inv.ID })
-	}
-	before, _ := z.records.Get(inv.ID)
-	return before.Ended && before.Kind != api.DecisionRefused.String()
+	return z.term.AwaitsUnknown(now) || !z.nodesReported()
 }
 
 // replaced reports whether the leader that forwards a call under the grant g has a successor that has asked for its
@@ -78,47 +78,88 @@ func (g *grantOut) replaced(leader api.Epoch) bool {
 }
 
 // askZones asks all zones that have granted capacity to this one which of its calls they have. Only they can have any.
-func (z *Zone) askZones(out []Action) []Action {
+func (z *Zone) askZones(now time.Time, out []Action) []Action {
 	for _, g := range z.peers.byName {
-		out = z.askZone(g, out)
+		out = z.askZone(now, g, out)
 	}
 	return out
 }
 
-func (z *Zone) askZone(g *grantIn, out []Action) []Action {
+func (z *Zone) askZone(now time.Time, g *grantIn, out []Action) []Action {
 	g.silent, g.unsure = true, false
 	z.term.Expect()
-	return append(out, Action{Kind: ActAskHeld, To: g.from})
+	return append(out, g.ask(now))
 }
 
-// heldRetry is the pause before a zone that is in a failover is asked again.
-const heldRetry = 20 * time.Millisecond
+// ask returns the action that asks the zone for its calls at a time.
+func (g *grantIn) ask(at time.Time) Action {
+	g.askedAt = at
+	return Action{Kind: ActAskHeld, To: g.from, At: at}
+}
 
-// heldElsewhere handles a zone's reply. That zone may have lost its leader at the same time as this one, so it is asked
-// again until term.ReportTimeout, unless it has been gone for long.
+const (
+	// heldRetry is the pause before a zone that is in a failover is asked again.
+	heldRetry = 20 * time.Millisecond
+	// heldTimeout is the time after which a question or its reply counts as lost.
+	heldTimeout = time.Second
+)
+
+// askAgain repeats the questions that have no reply, and gives up at the deadline for witnesses. It runs at each tick.
+func (z *Zone) askAgain(now time.Time, out []Action) []Action {
+	if z.term.Silent() == 0 {
+		return out
+	}
+	for _, g := range z.peers.byName {
+		switch {
+		case !g.silent:
+		case !z.term.AwaitsWitness(now):
+			out = z.giveUpOn(now, g, out)
+		case now.Sub(g.askedAt) >= heldTimeout:
+			out = append(out, g.ask(now))
+		}
+	}
+	return out
+}
+
+func (z *Zone) giveUpOn(now time.Time, g *grantIn, out []Action) []Action {
+	g.unsure, g.horizon = true, 0
+	return z.reportReceived(now, &g.silent, out)
+}
+
+// heldElsewhere handles a zone's reply.
 func (z *Zone) heldElsewhere(now time.Time, ev *Event, out []Action) []Action {
 	g := z.peers.grants[ev.ID]
 	if g == nil || !g.silent {
 		return out
 	}
-	g.unsure = ev.Err != nil
-	retry := ev.Err != nil && g.grantedAt(now.Add(-term.InheritFor))
-	for _, h := range ev.Held {
+	if ev.Err != nil && !g.grantedAt(now.Add(-z.cfg.NodeTimeout)) {
+		return z.giveUpOn(now, g, out)
+	}
+	var gap *zoneview.HeldCall
+	for i, h := range ev.Held {
 		if h.ID == "" {
-			g.unsure, retry = true, h.Retry
+			gap = &ev.Held[i]
 			continue
 		}
 		z.term.Inherit(now, h.ID, h.Key, term.Call{Zone: g.from, Over: h.Ended})
 	}
-	if retry && z.term.LedFor(now) < term.ReportTimeout {
-		return append(out, Action{Kind: ActAskHeld, To: g.from, At: now.Add(heldRetry)})
+	if ev.Err != nil || gap != nil && gap.Retry {
+		return append(out, g.ask(now.Add(heldRetry)))
+	}
+	if gap != nil {
+		g.unsure, g.horizon = true, gap.Horizon
 	}
 	return z.reportReceived(now, &g.silent, out)
 }
 
 // mayBeElsewhere reports whether another zone may have the call from an earlier leader, and could not say so.
-func (pe *peers) mayBeElsewhere(now time.Time, inv *api.Invocation) bool {
-	return slices.ContainsFunc(pe.byName, func(g *grantIn) bool { return g.unsure && g.mayHave(now, inv) })
+func (pe *peers) mayBeElsewhere(now time.Time, c *call) bool {
+	if c.inv.Forwarded != "" { // no zone passes such a call on
+		return false
+	}
+	return slices.ContainsFunc(pe.byName, func(g *grantIn) bool {
+		return g.unsure && term.MayHaveForgotten(g.horizon, c.inv.ID, now.Sub(c.arrived)) && g.mayHave(now, c.inv)
+	})
 }
 
 // mayHave reports whether a call can be in the zone: it was granted capacity for such calls, and not so long ago that

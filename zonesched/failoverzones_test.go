@@ -92,6 +92,32 @@ func TestCallsThatAnotherZoneHas(t *testing.T) {
 	})
 }
 
+// The other zone's leader hangs, so a question gets no reply.
+func TestNewLeaderAsksUntilItHasAReply(t *testing.T) {
+	b := newBed(t, nil)
+	theirs, ours := api.Epoch{Revision: 1}, b.z.Epoch()
+	grant := func() bool {
+		b.step(&Event{Kind: EvGrant, Grant: &wire.Grant{ID: 1, From: "far", To: "z", Epoch: theirs, Slots: 1, TTLMs: 1000}})
+		return find(b.acts, ActAskHeld, "") != nil
+	}
+	grant()
+	ours.Revision++
+	b.step(&Event{Kind: EvDepose})
+	b.step(&Event{Kind: EvLead, Epoch: ours})
+	if b.silence(heldTimeout); find(b.acts, ActAskHeld, "") == nil || grant() {
+		t.Error("want another question after a timeout, and none for a grant of the same leader")
+	}
+	if theirs.Revision++; !grant() {
+		t.Error("it does not ask the next leader")
+	}
+	if b.silence(2*b.z.cfg.NodeTimeout - heldTimeout - TickInterval); b.view().KnowsRunning(b.now) {
+		t.Error("it gives up before its deadline")
+	}
+	if b.silence(TickInterval); !b.view().KnowsRunning(b.now) {
+		t.Error("it waits beyond its deadline")
+	}
+}
+
 // A scheduler that leads right after its start learns of other zones only from their next grants.
 func TestZonesThatGrantAfterTheTermBegan(t *testing.T) {
 	b := newBed(t, nil)

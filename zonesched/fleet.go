@@ -50,6 +50,7 @@ type fleet struct {
 	// nearestMs is the least distance.leastMs at the last tick.
 	nearestMs float64
 	asking    []time.Time // when nodes were asked for their objects, see compareObjects
+	returns   []time.Time // when the nodes that have returned since the last tick fell silent, see silence.go
 	tickedAt  time.Time
 	behind    time.Duration // how much later than usual the last report was read, see readLate
 

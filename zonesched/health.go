@@ -11,6 +11,7 @@ import (
 type health struct {
 	live        bool
 	silent      bool // it has not reported under this leader's epoch yet
+	suspect     bool // its reports are overdue, see silence.go
 	draining    bool
 	unreachable bool // it is not subscribed; it gets no calls until its next report
 	quarantined bool
@@ -22,7 +23,7 @@ type health struct {
 
 // usable reports whether the node gets calls now.
 func (h *health) usable(now time.Time) bool {
-	return h.serves() && !h.silent && !now.Before(h.avoidUntil) && !h.cleared
+	return h.serves() && !h.silent && !h.suspect && !now.Before(h.avoidUntil) && !h.cleared
 }
 
 // serves reports whether the node gets calls, now or later.
@@ -39,6 +40,8 @@ func (h *health) pause(now time.Time) {
 type contact struct {
 	lastSeen    time.Time
 	lostAt      time.Time     // when the node last counted as lost
+	returnedAt  time.Time     // when it last reported after a silence
+	keptUntil   time.Time     // it does not count as lost before, since others have returned; see silence.go
 	late        time.Duration // how much later than usual
 	clock       clock
 	healthCheck *wire.HealthCheck
@@ -99,24 +102,23 @@ func (c *contact) readLate(now time.Time, hb *wire.Heartbeat) time.Duration {
 	return c.late
 }
 
-// expire ends quarantines, and declares the nodes lost that have been silent for too long. The next report of one may
-// wait to be read for as long as the last one that was read, whichever node sent that.
+// expire ends quarantines, and handles the nodes that are silent.
 func (z *Zone) expire(now time.Time, out []Action) []Action {
-	since := now.Add(-z.cfg.NodeTimeout - z.fleet.behind)
 	for _, n := range z.fleet.nodes {
-		if n.health.live && n.contact.lastSeen.Before(since) {
-			out = z.markLost(now, n, out)
+		if n.health.live {
+			out = z.checkSilence(now, n, out)
 		}
 		if n.health.quarantined && n.health.live && !now.Before(n.health.avoidUntil) {
 			n.health.quarantined, n.health.failures = false, 0
 		}
 	}
+	z.fleet.returns = z.fleet.returns[:0]
 	return out
 }
 
 // markLost declares n lost: its calls fail or are retried, and the zone forgets what it had.
 func (z *Zone) markLost(now time.Time, n *node, out []Action) []Action {
-	n.health.live = false
+	n.health.live, n.health.suspect = false, false
 	n.contact.lostAt = now
 	if n.listing.lost { // it was lost before and came back: list it by its last loss
 		i := slices.Index(z.fleet.lost, n)
@@ -132,6 +134,7 @@ func (z *Zone) markLost(now time.Time, n *node, out []Action) []Action {
 	z.fleet.touch(n)
 	out = z.lostRunning(now, n, lost, "its node was lost", out)
 	z.queue.nodeGone(n)
+	out = z.rejectStranded(now, n, out)
 	for _, d := range slices.Backward(n.code.downloads) {
 		z.endDownload(d)
 	}

@@ -143,6 +143,11 @@ func (z *Zone) countsAll(now time.Time) bool {
 	if z.term.LedFor(now) < term.ReportTimeout && !z.term.KnowsNodes(now) {
 		return false
 	}
+	return z.nodesReported()
+}
+
+// nodesReported reports whether all live nodes have reported to this leader.
+func (z *Zone) nodesReported() bool {
 	return z.term.Silent() == 0 || !slices.ContainsFunc(z.fleet.nodes, func(n *node) bool { return n.health.silent })
 }
 

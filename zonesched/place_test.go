@@ -402,7 +402,7 @@ func TestRoundRobinMeetsAllOfManyNodes(t *testing.T) {
 
 // Near nodes get the calls, once the distances are known. Nodes at about the same distance share them.
 func TestNearNodesGoFirst(t *testing.T) {
-	b := newBed(t, nil)
+	b := newBed(t, func(c *Config) { c.NodeTimeout = time.Minute }) // its nodes report only once
 	away := map[string]time.Duration{
 		"far": 15 * time.Millisecond, "near": 200 * time.Microsecond, "next": 500 * time.Microsecond,
 	}

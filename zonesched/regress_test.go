@@ -119,8 +119,10 @@ func TestRefusalsAreNotExecutions(t *testing.T) {
 	if lost == "a" {
 		other = "b"
 	}
-	b.silence(2 * time.Second)
-	b.node(other, 1, 1)
+	for range 2 {
+		b.silence(time.Second)
+		b.node(other, 1, 1)
+	}
 	b.silence(1500 * time.Millisecond)
 	b.ran("i1", other)
 }
@@ -958,7 +960,9 @@ func TestLateReportsProveLittle(t *testing.T) {
 		t.Error("a node counts as heard, but sent nothing since then")
 	}
 	b.now = b.z.calls["i1"].timeoutAt
-	b.step(&Event{Kind: EvHeartbeat, Heartbeat: said(b, run.Node, b.now.Add(-2*time.Second))})
+	running := said(b, run.Node, b.now.Add(-2*time.Second))
+	running.Running = []wire.RunningReport{{ID: "i1"}}
+	b.step(&Event{Kind: EvHeartbeat, Heartbeat: running})
 	b.step(&Event{Kind: EvWake, ID: "i1", Gen: wake.Gen})
 	if wake = find(b.acts, ActWake, "i1"); wake == nil || wake.At.Sub(b.now) != 2*time.Second {
 		t.Fatalf("its completion may wait to be read, too: %v", text(b.acts))
@@ -1160,7 +1164,7 @@ func TestLostDispatchesAreSentAgain(t *testing.T) {
 		t.Fatal("a lost dispatch is not sent again")
 	}
 	if r := again.Run; r.Seq <= first.Seq || r.Call.Attempt != first.Call.Attempt ||
-		r.TimeoutMs != first.TimeoutMs-2500 || b.view().Counters().Resent != 1 {
+		r.TimeoutMs != first.TimeoutMs || !r.Retransmitted || b.view().Counters().Resent != 1 {
 		t.Errorf("sent again as %+v after %+v", r, first)
 	}
 	if report(500*time.Millisecond, 1) != nil {

@@ -34,6 +34,10 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 		}
 		lost = n.restart(now)
 	}
+	z.fleet.noteReturn(now, n, hb)
+	if hb.Draining {
+		z.noteDraining(now, hb)
+	}
 	leaves, profile := hb.Draining && n.health.serves(), n.profile
 	z.fleet.describe(now, n, hb)
 	if profile != n.profile && hb.Server != nil { // it may have lost the models that calls wait for

@@ -221,8 +221,10 @@ func TestResumedCalls(t *testing.T) {
 		b, _ := successor(t)
 		report(b, "near", nothing)
 		report(b, "far", runs)
-		b.after(b.z.cfg.NodeTimeout)
-		report(b, "near", nothing)
+		for range 2 {
+			b.after(b.z.cfg.NodeTimeout / 2)
+			report(b, "near", nothing)
+		}
 		b.after(1)
 		b.step(&Event{Kind: EvTick})
 		b.resume("runs")

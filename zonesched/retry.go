@@ -18,21 +18,27 @@ func (n *node) sentSince(m *wire.Completion) bool {
 }
 
 // resend retransmits dispatches that were lost: a second after them, the node reports neither the call nor its
-// completion. If the first copy is only late, the call still runs once: messages arrive in order, and a node remembers
-// a call until its end is acknowledged.
+// completion. If the first copy is only late, the call still runs once: a node remembers a call until its end is
+// acknowledged, and ignores a copy that arrives after its retransmission.
 func (z *Zone) resend(now time.Time, n *node, hb *wire.Heartbeat, out []Action) []Action {
 	for _, r := range n.running {
-		left := int64(0)
-		if r.run != nil {
-			left = r.run.TimeoutMs - now.Sub(r.sentAt).Milliseconds()
+		if r.run == nil || r.adopted || !n.overdue(now, r.sentAt) || r.arrived(hb) {
+			continue
 		}
-		if left <= 0 || r.adopted || !n.overdue(now, r.sentAt) || r.arrived(hb) {
+		c := z.calls[r.id]
+		left := time.Duration(r.run.TimeoutMs)*time.Millisecond - now.Sub(r.sentAt).Truncate(time.Millisecond)
+		// The call has not begun, so it gets its whole timeout again. That happens once, or it might never fail.
+		if c != nil && c.on(n) && !r.run.Retransmitted {
+			left = c.timeout(now)
+			c.timeoutAt = now.Add(left + z.cfg.DispatchGrace)
+		}
+		if left < time.Millisecond {
 			continue
 		}
 		run := *r.run // a copy, since the shell may still read the old one
-		run.Seq, run.TimeoutMs = n.seq.next(now), left
+		run.Seq, run.TimeoutMs, run.Retransmitted = n.seq.next(now), left.Milliseconds(), true
 		r.seq, r.run, r.sentAt, r.resent = run.Seq, &run, now, true
-		if c := z.calls[r.id]; c != nil {
+		if c != nil {
 			c.resent = true
 		}
 		z.counters.Resent++

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 	"github.com/rubato-faas/rubato/zonesched/breaker"
 	"github.com/rubato-faas/rubato/zonesched/record"
@@ -49,11 +50,14 @@ type Zone struct {
 	isolation isolation        // whether it is partitioned from the rest of the zone
 	parked    []*call          // calls that wait for the nodes' reports after a failover, see park
 	calls     map[string]*call // by id; accepted and in progress
+	served    servedCalls      // completed ones, whose senders may ask again
 	counters  zoneview.Counters
 	records   recorder
 
 	// expectedKeys has, by idempotency key, the node that listed it before it had to report to this leader.
 	expectedKeys map[string]*node
+	// drained covers the calls of the nodes that have drained recently.
+	drained callid.RecentHorizon
 	// offered counts the nodes whose free slots were offered again since the last tick. offerFrom is where the next
 	// tick continues. See offerAgain.
 	offered, offerFrom int
@@ -78,7 +82,8 @@ func New(cfg Config) (*Zone, error) {
 	}
 	z := &Zone{
 		cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 0x9e3779b97f4a7c15)), calls: map[string]*call{},
-		term: term.New(term.Config{NodeTimeout: cfg.NodeTimeout, MaxCalls: cfg.MaxCalls}),
+		term:   term.New(term.Config{NodeTimeout: cfg.NodeTimeout, MaxCalls: cfg.MaxCalls}),
+		served: newServedCalls(cfg.MaxCalls),
 	}
 	z.policies = policies{
 		cfg: &z.cfg, rng: z.rng, counters: &z.counters, configured: configured, fallback: fallback,
@@ -153,13 +158,7 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvShares:
 		z.grantor.setShares(ev.Shares)
 	case EvGrant:
-		known := z.peers.grants[ev.Grant.From] != nil
-		z.queue.offerRemote(z.peers.grantReceived(now, ev.Grant))
-		g := z.peers.grants[ev.Grant.From]
-		if !known && g != nil && z.term.AwaitsUnknown(now) {
-			out = z.askZone(g, out)
-		}
-		out = z.flush(now, g, out)
+		out = z.granted(now, ev.Grant, out)
 	case EvReceipt:
 		out = z.receipt(now, ev.Receipt, out)
 	case EvStreamed:
@@ -194,9 +193,11 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	z.fleet.discountPause(now)
 	z.isolation.count(now, &z.fleet)
 	out = z.expire(now, out)
+	z.served.expire(now)
 	if !z.term.Leads() {
 		return out
 	}
+	out = z.askAgain(now, out)
 	z.trials.tick(now)
 	out = z.offerAll(now, out)
 	z.queue.tenants.forgetTenants(now)

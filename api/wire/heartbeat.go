@@ -78,6 +78,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			list(r, &to.Objects, (*reader).object)
 		case "pt":
 			r.flag(&to.Partial)
+		case "hz":
+			integer(r, &to.Horizon)
 		case "sbs":
 			integer(r, &to.SandboxSum)
 		case "sm":

@@ -9,6 +9,11 @@ import (
 // KindNested is the kind of a Query with a NestedRequest. Its reply is a NestedResponse.
 const KindNested = "nested"
 
+// KindNestedAgain is the kind of a Query with a NestedRequest that has got neither probes nor a response. Arg is the
+// epoch of the leader that it was first sent to. The reply is the NestedResponse, or has only a Code if the leader has
+// none to give. Leaders of 0.8.0 reject the kind.
+const KindNestedAgain = "nested-again"
+
 const (
 	// NestedProbeInterval is how often a scheduler sends a NestedProbe while it serves a request.
 	NestedProbeInterval = 500 * time.Millisecond

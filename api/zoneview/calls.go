@@ -43,9 +43,12 @@ type TimelineCall struct {
 // HeldCall is a call that another zone has forwarded to this one, and that is in progress or has completed recently.
 // Without an ID, it means that the list may be incomplete.
 type HeldCall struct {
-	ID    string `json:"id"`
-	Key   string `json:"key,omitempty"` // api.Keyed.Key
-	Ended bool   `json:"ended,omitempty"`
+	ID  string `json:"id"`
+	Key string `json:"key,omitempty"` // api.Keyed.Key
+	// Ended: the call has completed, and only a call with an idempotency key can still get its response.
+	Ended bool `json:"ended,omitempty"`
 	// Retry is set without an ID: the zone is in a failover, and will know more in a moment.
 	Retry bool `json:"retry,omitempty"`
+	// Horizon is set without an ID: the list lacks only calls that this callid.Horizon covers.
+	Horizon int64 `json:"horizon,omitempty"`
 }

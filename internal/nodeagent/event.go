@@ -15,7 +15,7 @@ type EventKind uint8
 const (
 	// EvRun: a call arrived from the zone. Run.
 	EvRun EventKind = iota
-	// EvHello: a leader announced itself. Epoch, Sums, Partial, TooOld.
+	// EvHello: a leader announced itself. Epoch, Sums, Partial, Horizon, TooOld.
 	// With Check, a scheduler asks for a report: Epoch, Relist.
 	EvHello
 	// EvFetched: ActFetch completed. Key, Err, and with Err also Outcome and Code (empty if the node is the cause).
@@ -114,8 +114,8 @@ type Event struct {
 	Check      bool
 	// Sums: the leader wants a checksum of the cache in reports, not a list. The simulator's leaders do not.
 	Sums bool
-	// Partial and Relist are those of wire.Hello.
-	Partial, Relist bool
+	// Partial, Relist and Horizon are those of wire.Hello.
+	Partial, Relist, Horizon bool
 	// TooOld: the leader runs an unsupported release.
 	TooOld bool
 	// Bytes is the size of an entry of the S3 proxy. Upload: a function has written it.
@@ -262,6 +262,6 @@ func (a *Action) String() string {
 func HelloEvent(h *wire.Hello) Event {
 	return Event{
 		Kind: EvHello, Epoch: h.Epoch, Check: h.Check, Sums: h.Sums, Partial: h.Partial, Relist: h.Relist,
-		TooOld: h.TooOld(),
+		Horizon: h.Horizon, TooOld: h.TooOld(),
 	}
 }

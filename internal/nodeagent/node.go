@@ -15,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/internal/meter"
 )
 
@@ -55,6 +56,11 @@ type Node struct {
 	out       bool   // an operator has taken it out of service
 	unacked   []*unacked
 	metered   meter.Tally // see TakeUsage
+
+	// What remains of acknowledged calls, see acks.go.
+	horizon         callid.RecentHorizon
+	sendsHorizon    bool             // the leader understands it
+	retransmissions []retransmission // of the current epoch, the oldest first
 
 	// Counters since the start of the process.
 	fetchedBytes int64
@@ -146,7 +152,7 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		}
 	case EvAck:
 		if ev.Epoch.Compare(n.epoch) >= 0 { // the current leader must learn of an earlier one's calls
-			n.acked(ev.IDs)
+			n.acked(now, ev.IDs)
 			out = n.raiseEpoch(now, ev.Epoch, out) // its hello may not have arrived
 		}
 	case EvFlush:
@@ -174,6 +180,7 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		n.failures.expire(now)
 		n.replaced.expire(now)
 		n.expireDownloads(now)
+		n.expireRetransmissions(now)
 		out = n.expire(now, out)
 		out = n.relieveHost(now, ev.ShortMB, out)
 		out = n.resend(now, out)
@@ -195,6 +202,7 @@ func (n *Node) hello(now time.Time, ev *Event, out []Action) []Action {
 		}
 		n.helloEpoch, n.sums, n.leaderTooOld = ev.Epoch, ev.Sums, ev.TooOld
 		n.listing.accepted = ev.Partial
+		n.sendsHorizon = ev.Horizon
 	}
 	if !ev.Check || ev.Relist {
 		n.listing.wholeDue = true
@@ -220,6 +228,7 @@ func (n *Node) raiseEpoch(now time.Time, e api.Epoch, out []Action) []Action {
 		return out
 	}
 	n.epoch, n.seenSeq = e, 0
+	n.retransmissions = nil
 	// The report comes before the completions, since the leader may not know this node yet.
 	out = n.report(append(out, Action{Kind: ActPersistEpoch, Epoch: e}))
 	for _, u := range n.unacked {
@@ -281,6 +290,9 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		hb.Ended = append(hb.Ended, wire.EndedReport{
 			ID: u.c.ID, Attempt: u.c.Attempt, Key: u.c.Keyed.KeyOf(), Forwarded: u.c.Forwarded,
 		})
+	}
+	if n.sendsHorizon {
+		hb.Horizon = int64(n.horizon.At(now))
 	}
 	for i := range n.downloads {
 		hb.Downloads = append(hb.Downloads, n.downloads[i].DownloadReport)

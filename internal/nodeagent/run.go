@@ -93,6 +93,12 @@ func (n *Node) accept(now time.Time, m *wire.Run, out []Action) []Action {
 	if m.Boot != 0 && m.Boot != n.boot {
 		return append(out, n.rejection(m, api.CodeUnavailable, "the node has restarted since the call was sent"))
 	}
+	if n.isSuperseded(m) {
+		return out
+	}
+	if m.Retransmitted {
+		n.noteRetransmission(now, m)
+	}
 	n.seenSeq = max(n.seenSeq, m.Seq)
 	for _, key := range m.Evict[:min(len(m.Evict), wire.MaxEvict)] {
 		// The zone counts them as evicted. Report what they really are, whatever happens to the call.
@@ -580,16 +586,6 @@ func (n *Node) completionOf(
 	return c
 }
 
-// send sends a call's completion, and keeps it until the zone acknowledges it.
-func (n *Node) send(now time.Time, c *wire.Completion, out []Action) []Action {
-	n.unacked = append(n.unacked, &unacked{c: c, sentAt: now})
-	if len(n.unacked) > n.cfg.MaxUnacked {
-		n.unacked = n.unacked[1:]
-		n.dropped++
-	}
-	return append(out, n.complete(n.withDeltas(now, c)))
-}
-
 // leave removes a call from the node.
 func (n *Node) leave(now time.Time, r *run, out []Action) []Action {
 	delete(n.runs, r.m.Call.ID)
@@ -619,42 +615,6 @@ func (n *Node) seen(e api.Epoch) uint64 {
 		return 0
 	}
 	return n.seenSeq
-}
-
-// unacked is a completion that the zone has not acknowledged.
-type unacked struct {
-	c      *wire.Completion
-	sentAt time.Time
-}
-
-func (n *Node) find(id string, attempt uint8) *unacked {
-	for _, u := range n.unacked {
-		if u.c.ID == id && u.c.Attempt == attempt {
-			return u
-		}
-	}
-	return nil
-}
-
-func (n *Node) acked(ids []string) {
-	n.unacked = slices.DeleteFunc(n.unacked, func(u *unacked) bool { return slices.Contains(ids, u.c.ID) })
-}
-
-func (n *Node) resend(now time.Time, out []Action) []Action {
-	for _, u := range n.unacked {
-		if now.Sub(u.sentAt) >= n.cfg.ResendAfter {
-			out = n.sendAgain(now, u, out)
-		}
-	}
-	return out
-}
-
-func (n *Node) sendAgain(now time.Time, u *unacked, out []Action) []Action {
-	u.sentAt = now
-	c := *u.c
-	c.Resent = true
-	c.Sandboxes, c.Objects, c.Evicted = nil, nil, nil
-	return append(out, n.complete(&c))
 }
 
 func msBetween(a, b time.Time) float64 { return max(float64(b.Sub(a))/float64(time.Millisecond), 0) }

@@ -58,6 +58,10 @@ type Arrival struct {
 	Leader api.Epoch
 	// Resumed: an earlier leader had the call.
 	Resumed bool
+	// FirstLeader is that of wire.Invoke.
+	FirstLeader api.Epoch
+	// Remote: the call came over the bus, so its response may be lost.
+	Remote bool
 	// Async: the call continues when its caller leaves.
 	Async bool
 	// Held is how long it has waited in its queue for its function's concurrency limit.

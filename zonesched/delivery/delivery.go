@@ -5,6 +5,10 @@
 //
 // Only a call that has certainly not run is sent as a new one. The next leader learns from its nodes what has become of
 // any other. If nobody knows, a call without an idempotency key gets the error that it may have run.
+//
+// NATS loses the messages in flight when either side reconnects. So the sender probes a leader that takes long. If that
+// leader does not know the call, the sender resumes it there. The leader has kept the response, or knows that the call
+// has never arrived.
 package delivery
 
 import (
@@ -33,6 +37,10 @@ const (
 	// An error within rejectionTimeout of sending is a plain rejection. A later one means that a leader had accepted the
 	// call, and failed.
 	rejectionTimeout = time.Second
+	// reprobeDelay is the time after which the zone's own leader is probed again if it did not know a call.
+	reprobeDelay = 250 * time.Millisecond
+	// maxResends limits how often a call without an idempotency key is sent again because it was lost. Then it fails.
+	maxResends = 3
 	// maxWaited limits the waiting time that is reported to the leader. Part of it, the call may have run for a leader
 	// that failed.
 	maxWaited = time.Minute
@@ -44,9 +52,11 @@ type Delivery struct {
 	call        *api.Invocation // as it came
 	began       time.Time
 	disconnects uint64 // at the beginning
-	// mayHaveEnded: a leader may have responded while this scheduler was cut off.
+	// mayHaveEnded: a leader may have responded, and the response was lost.
 	mayHaveEnded bool
-	resumed      bool // a leader had the call, and may have started it
+	resumed      bool      // a leader had the call, and may have started it
+	firstLeader  api.Epoch // see wire.Invoke
+	resends      int
 	last         *wire.Response
 	searchBegan  time.Time // since when no leader accepts it
 	wake         time.Time
@@ -85,10 +95,12 @@ func (c *Delivery) Step(now time.Time, ev *Event, out []Action) []Action {
 		return c.attemptEnded(now, ev, c.rejection("zone "+c.cfg.Zone+" has no leader now"), out)
 	case EvProbed:
 		if !ev.Known && c.unknown { // probed twice, since the response may be on its way
-			const why = "the leader that had the call no longer knows it, and its response did not arrive"
-			return c.attemptEnded(now, ev, c.lost(why, c.call.Retryable()), out) // its nodes have forgotten it, too
+			return c.resend(now, ev, out)
 		}
 		c.probedAt, c.unknown = now, !ev.Known
+		if c.unknown && !c.cfg.Forwarded { // a response from another zone may wait for a slow link
+			c.probeAt = now.Add(min(reprobeDelay, c.cfg.ProbeInterval))
+		}
 	case EvProbeFailed:
 		if now.Sub(c.probedAt) >= 2*c.cfg.ProbeInterval {
 			c.unreachable = true
@@ -104,6 +116,17 @@ func (c *Delivery) Step(now time.Time, ev *Event, out []Action) []Action {
 		return c.end(c.last, out)
 	}
 	return c.advance(now, ev, out)
+}
+
+// resend ends an attempt whose request or response was lost.
+func (c *Delivery) resend(now time.Time, ev *Event, out []Action) []Action {
+	if !c.resumed {
+		c.firstLeader = c.leader.Epoch
+	}
+	c.mayHaveEnded = true
+	c.resends++
+	const why = "the leader does not know the call, and no response has arrived"
+	return c.attemptEnded(now, ev, c.lost(why, c.call.Retryable() || c.resends <= maxResends), out)
 }
 
 // advance acts on the time and the current leader.
@@ -177,7 +200,7 @@ func (c *Delivery) send(now time.Time, ev *Event, out []Action) []Action {
 	c.attempt++
 	c.sent, c.unknown, c.unreachable = true, false, false
 	call := c.remaining(now)
-	send := Action{Kind: ActSend, Attempt: c.attempt, Call: call, Resumed: c.resumed}
+	send := Action{Kind: ActSend, Attempt: c.attempt, Call: call, Resumed: c.resumed, FirstLeader: c.firstLeader}
 	if ev.Leader.Mine {
 		return append(out, send)
 	}

@@ -154,7 +154,17 @@ func TestProbes(t *testing.T) {
 	w.step(Event{Kind: EvProbed, Known: true})
 	w.want("again", w.after(2*time.Second), "probe")
 	w.step(Event{Kind: EvProbed})
-	w.want("the second denial in a row", w.step(Event{Kind: EvProbed}), `end "unavailable"`)
+	w.want("soon after a denial", w.after(reprobeDelay), "probe")
+	for range maxResends {
+		w.step(Event{Kind: EvProbed})
+		w.want("after the second denial in a row", w.after(retryInterval), "send (resumed)")
+		if w.sent.FirstLeader != epoch(1) || !w.sent.Call.MayHaveEnded {
+			t.Fatalf("a leader would take %+v for the call of an earlier one, or run it twice", w.sent)
+		}
+		w.want("it takes long again", w.after(2*time.Second), "probe")
+		w.step(Event{Kind: EvProbed})
+	}
+	w.want("it never arrives", w.step(Event{Kind: EvProbed}), `end "unavailable"`)
 
 	w = newBed(t, Config{Forwarded: true}, nil)
 	w.after(2 * time.Second)

@@ -51,7 +51,7 @@ type ActionKind uint8
 const (
 	// ActSend sends Call to the leader. Resumed is set if an earlier leader had it, and may have started it. The events
 	// that follow have the number Attempt; those of earlier attempts are ignored. If another scheduler leads, its response
-	// is overdue at the time At.
+	// is overdue at the time At. FirstLeader is that of wire.Invoke.
 	ActSend ActionKind = iota
 	// ActProbe asks the leader whether it has the call.
 	ActProbe
@@ -65,12 +65,13 @@ const (
 
 // Action is what the shell does for a Delivery.
 type Action struct {
-	Kind     ActionKind
-	Attempt  int
-	Call     *api.Invocation
-	Resumed  bool
-	At       time.Time
-	Response *wire.Response
+	Kind        ActionKind
+	Attempt     int
+	Call        *api.Invocation
+	Resumed     bool
+	FirstLeader api.Epoch
+	At          time.Time
+	Response    *wire.Response
 }
 
 var actionNames = [...]string{"send", "probe", "cancel", "wake", "end"}

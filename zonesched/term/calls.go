@@ -139,9 +139,14 @@ func (t *Term) Forwarded(yield func(id, zone string) bool) {
 	}
 }
 
-// KeysFrom returns the idempotency keys of the calls that a zone has forwarded to earlier leaders, by ID.
+// KeysFrom returns the calls that a zone has forwarded to earlier leaders: by ID, the idempotency key or "".
 func (t *Term) KeysFrom(zone string) map[string]string {
 	keys := map[string]string{}
+	for id, c := range t.calls {
+		if c.From == zone && !t.aged { // later, only a call with a key can be resumed
+			keys[id] = ""
+		}
+	}
 	for key, id := range t.keys {
 		if t.calls[id].From == zone && t.Keyed(key) == id {
 			keys[id] = key

@@ -6,13 +6,15 @@
 // not run twice. So a new leader asks the witnesses: the live nodes, which report what runs and what has completed
 // there, and other zones that may have calls of this one. Until all of them have reported, such a call waits (Wait). If
 // a witness knows the call, it continues there (Call.Next). If all have reported and none knows it, it has never run
-// (Complete).
+// (Complete), unless its response was lost on the way to its gateway. The witnesses have then forgotten the call, so
+// they also report which calls they may have forgotten (MayHaveForgotten).
 package term
 
 import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 )
 
 const (
@@ -56,6 +58,8 @@ type current struct {
 	silent  int // witnesses that have not reported yet
 	// missed: something may have run for an earlier leader that no witness will report.
 	missed bool
+	// horizon covers the calls that nodes have run for earlier leaders, and have forgotten.
+	horizon callid.Horizon
 	// unknownUntil: until then, nodes that this scheduler does not know yet may report, since it has just started.
 	unknownUntil time.Time
 	inheritance
@@ -66,7 +70,7 @@ func New(cfg Config) Term { return Term{cfg: cfg} }
 
 // Begin makes this scheduler the leader. after: the zone may have had a leader before, also this scheduler.
 func (t *Term) Begin(now time.Time, epoch api.Epoch, after bool) {
-	t.current = current{epoch: epoch, since: now, helloAt: now, missed: !t.KnowsNodes(now)}
+	t.current = current{epoch: epoch, since: now, helloAt: now, missed: !t.KnowsNodes(now), horizon: callid.NoneForgotten}
 	if t.missed && after {
 		t.unknownUntil = now.Add(ReportTimeout)
 	}
@@ -123,6 +127,24 @@ func (t *Term) Reported() (all bool, from time.Time) {
 
 // Miss records that something may have run for an earlier leader that no witness will report.
 func (t *Term) Miss() { t.missed = true }
+
+// Forgot records the horizon of a node.
+func (t *Term) Forgot(horizon int64) { t.horizon = t.horizon.With(callid.Horizon(horizon)) }
+
+// Horizon returns the callid.Horizon of the nodes that have reported. It is not known if a call was missed.
+func (t *Term) Horizon() int64 {
+	if t.missed {
+		return 0
+	}
+	return int64(t.horizon)
+}
+
+// MayHaveForgotten reports whether a witness with a horizon may have run a call, and forgotten it. age is the time
+// since the call's arrival at its gateway. Horizons cover only callid.HorizonWindow, and half of that is left for the
+// time that messages take.
+func MayHaveForgotten(horizon int64, id string, age time.Duration) bool {
+	return age >= callid.HorizonWindow/2 || callid.Horizon(horizon).Covers(id)
+}
 
 // Complete reports whether an unknown call has never run: every witness has reported, and nothing was forgotten.
 func (t *Term) Complete(now time.Time) bool {

@@ -1,6 +1,7 @@
 package zoned
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,6 +44,11 @@ func (q *queries) serveNested(m *wire.NestedRequest, replyTo string, earlier *ha
 			&wire.NestedResponse{Code: api.CodeInvalid, Message: "the zone's leader does not accept this request"})
 		return
 	}
+	epoch := q.leader.Load().Epoch
+	isNew := q.nestedSeen.begin(m, epoch)
+	if !isNew { // the node has asked again, and gets the response to that copy
+		return
+	}
 	q.nestedActive.Add(1)
 	defer q.nestedActive.Add(-1)
 	ctx, cancel := context.WithCancel(handover.NewContext(q.tasks.Ctx, earlier, func(c handover.Call) bool {
@@ -53,15 +59,32 @@ func (q *queries) serveNested(m *wire.NestedRequest, replyTo string, earlier *ha
 		defer cancel()
 		q.probeNested(ctx, m)
 	})
-	switch a := q.nested(ctx, m); {
-	case handover.FromContext(ctx).Moved():
-	case q.tasks.Ctx.Err() != nil:
-		q.conn.Send(replyTo, &wire.NestedResponse{
-			Code: api.CodeUnavailable, Message: "the scheduler stopped: the call may or may not have run",
-		})
-	default:
-		q.conn.Send(replyTo, a)
+	a := q.nested(ctx, m)
+	if handover.FromContext(ctx).Moved() {
+		q.nestedSeen.end(m, epoch, nil)
+		return
 	}
+	if q.tasks.Ctx.Err() != nil {
+		a = &wire.NestedResponse{Code: api.CodeUnavailable, Message: "the scheduler stopped: the call may or may not have run"}
+	}
+	q.nestedSeen.end(m, epoch, a)
+	q.conn.Send(replyTo, a)
+}
+
+// serveNestedAgain handles a node's second question. It serves the request only if the first copy was for this leader,
+// and has certainly not arrived.
+func (q *queries) serveNestedAgain(req *wire.Query, replyTo string) {
+	reply := &wire.NestedResponse{Code: api.CodeUnavailable, Message: "the leader has no response to this request"}
+	if q.acceptsNested(req.Nested) {
+		kept, neverArrived := q.nestedSeen.find(req.Nested)
+		l := q.leader.Load()
+		if neverArrived && l.Mine && req.Arg == l.Epoch.String() {
+			q.serveNested(req.Nested, replyTo, nil)
+			return
+		}
+		reply = cmp.Or(kept, reply)
+	}
+	q.conn.Send(replyTo, reply)
 }
 
 // moveNested hands a request over to the leader. Without a reply, it counts as moved: two schedulers that both served

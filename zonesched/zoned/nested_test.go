@@ -2,6 +2,7 @@ package zoned
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -69,4 +70,43 @@ func TestNestedCallsOutliveTheirLeader(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNestedRequestThatIsSentAgainRunsOnce(t *testing.T) {
+	runInBubble(t, "lost messages", func(t *testing.T) {
+		b := newBed(t)
+		lead := b.scheduler("a", nil)
+		var runs atomic.Int64
+		b.must(lead.sched.Wait(b.ctx, func() {
+			lead.HandleNested(func(context.Context, *wire.NestedRequest) *wire.NestedResponse {
+				return &wire.NestedResponse{Status: 200 + int(runs.Add(1))}
+			})
+		}))
+		b.worker("n1", 2, lead)
+		_, epoch, _ := lead.Leader()
+		ask := func(kind, id, leader string) (a wire.NestedResponse) {
+			ctx, cancel := context.WithTimeout(b.ctx, time.Second)
+			defer cancel()
+			q := &wire.Query{Kind: kind, Arg: leader, Nested: &wire.NestedRequest{ID: id, Node: "n1"}}
+			_ = lead.conn.Request(ctx, wire.SubjectLeader("z", "query"), q, &a) // a late first copy gets no reply
+			return a
+		}
+		for i, c := range []struct {
+			kind, id, leader string
+			status           int
+		}{
+			{wire.KindNested, "response lost", "", 201},
+			{wire.KindNestedAgain, "response lost", epoch.String(), 201},
+			{wire.KindNestedAgain, "request lost", epoch.String(), 202},
+			{wire.KindNested, "request lost", "", 0},
+			{wire.KindNestedAgain, "sent to an earlier leader", "0.1", 0},
+		} {
+			if a := ask(c.kind, c.id, c.leader); a.Status != c.status {
+				t.Errorf("step %d: got %+v, want the status %d", i, a, c.status)
+			}
+		}
+		if runs.Load() != 2 {
+			t.Errorf("two requests ran %d times", runs.Load())
+		}
+	})
 }

@@ -137,7 +137,6 @@ func TestCallerLeavesWhileItsCallWaitsForTheLoop(t *testing.T) {
 // queryCounter is a bus that counts queries about calls. With old, the leader does not know that for many.
 type queryCounter struct {
 	messaging.Bus
-	old           bool
 	single, batch atomic.Int64
 }
 
@@ -147,8 +146,6 @@ func (c *queryCounter) Request(ctx context.Context, subject string, data []byte)
 		switch {
 		case q.Kind == admin.QueryHasCall.Name && q.Arg != "":
 			c.single.Add(1)
-		case q.Kind == admin.QueryHasCalls.Name && c.old:
-			return wire.Encode(&wire.QueryReply{Code: api.CodeInvalid, Message: "unknown query"})
 		case q.Kind == admin.QueryHasCalls.Name:
 			c.batch.Add(1)
 		}
@@ -157,36 +154,30 @@ func (c *queryCounter) Request(ctx context.Context, subject string, data []byte)
 }
 
 func TestLongCallsShareTheirProbes(t *testing.T) {
-	for _, old := range []bool{false, true} {
-		runInBubble(t, fmt.Sprint("old leader: ", old), func(t *testing.T) {
-			b := newBed(t)
-			b.memMB = 1 << 20
-			bus := &queryCounter{old: old}
-			leader := b.scheduler("a", nil)
-			standby := b.scheduler("b", func(_ *Config, d *Deps) { bus.Bus, d.Bus = d.Bus, bus })
-			w := b.worker("n1", 100, leader)
-			w.holdAll()
-			var callers []chan *wire.Response
-			for i := range 100 {
-				callers = append(callers, b.ask(b.ctx, standby, invocation(fmt.Sprint("i", i))))
+	runInBubble(t, "a hundred calls", func(t *testing.T) {
+		b := newBed(t)
+		b.memMB = 1 << 20
+		bus := &queryCounter{}
+		leader := b.scheduler("a", nil)
+		standby := b.scheduler("b", func(_ *Config, d *Deps) { bus.Bus, d.Bus = d.Bus, bus })
+		w := b.worker("n1", 100, leader)
+		w.holdAll()
+		var callers []chan *wire.Response
+		for i := range 100 {
+			callers = append(callers, b.ask(b.ctx, standby, invocation(fmt.Sprint("i", i))))
+		}
+		tasks.Sleep(b.ctx, 7*standby.cfg.AskAfter/2)
+		w.holdNone()
+		for _, id := range w.ran() {
+			w.finish(id)
+		}
+		for _, got := range callers {
+			if a := b.answer(got); a.Code != api.CodeOK {
+				t.Fatalf("a call got %+v", a)
 			}
-			tasks.Sleep(b.ctx, 7*standby.cfg.AskAfter/2)
-			w.holdNone()
-			for _, id := range w.ran() {
-				w.finish(id)
-			}
-			for _, got := range callers {
-				if a := b.answer(got); a.Code != api.CodeOK {
-					t.Fatalf("a call got %+v", a)
-				}
-			}
-			wantSingle, wantBatch := int64(0), int64(3)
-			if old {
-				wantSingle, wantBatch = 300, 0
-			}
-			if bus.single.Load() != wantSingle || bus.batch.Load() != wantBatch {
-				t.Errorf("%d single probes, and %d for many calls", bus.single.Load(), bus.batch.Load())
-			}
-		})
-	}
+		}
+		if bus.single.Load() != 0 || bus.batch.Load() != 3 {
+			t.Errorf("%d single probes, and %d for many calls", bus.single.Load(), bus.batch.Load())
+		}
+	})
 }

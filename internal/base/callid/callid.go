@@ -1,5 +1,6 @@
 // Package callid derives the IDs of calls that follow from other calls: retries, destinations and resent dead letters.
-// Every scheduler derives the same ID, so a step that is repeated after a crash queues no second call.
+// Every scheduler derives the same ID, so a step that is repeated after a crash queues no second call. The time
+// in an ID also tells which calls a daemon may have forgotten: see Horizon.
 package callid
 
 import (
@@ -12,11 +13,12 @@ import (
 
 // The form of IDs, which are ULIDs in lower case.
 const (
-	idLen   = 26
-	timeLen = 10
+	idLen    = 26
+	timeLen  = 10
+	alphabet = "0123456789abcdefghjkmnpqrstvwxyz"
 )
 
-var idEncoding = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz")
+var idEncoding = base32.NewEncoding(alphabet)
 
 // Derive returns the same new ID for the same ID and purpose. It keeps the ID's time, so that IDs sort by the start
 // of their chains.

@@ -35,6 +35,7 @@ func (d *Daemon) execute(a *nodeagent.Action) {
 	id, gen, key, fn := a.ID, a.Gen, a.Key, a.Fn
 	switch a.Kind {
 	case nodeagent.ActPersistEpoch:
+		d.boxes.nested.epoch.Store(new(a.Epoch))
 		if err := saveEpoch(filepath.Join(d.cfg.Dir, epochFile), a.Epoch); err != nil {
 			// If the node continued, it could accept a lower epoch after a restart. So it stops.
 			d.log.Error("epoch not persisted; the node stops", "err", err)

@@ -1,7 +1,6 @@
 package noded
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -16,10 +15,8 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 	"github.com/rubato-faas/rubato/internal/objectstore"
-	"github.com/rubato-faas/rubato/messaging"
 )
 
 const (
@@ -29,56 +26,7 @@ const (
 	lendAfter = 10 * time.Millisecond
 	// pollLend is how long a sandbox counts as waiting after it has polled for the result of an asynchronous call.
 	pollLend = time.Second
-	// leaderRetryInterval is the pause between attempts while the zone has no leader.
-	leaderRetryInterval = 100 * time.Millisecond
 )
-
-// nested passes the requests of functions that call other functions to the zone's leader. It is safe for concurrent
-// use.
-type nested struct {
-	cfg     *Config
-	conn    *messaging.Conn
-	results objectstore.Store
-	loop    *loop
-	waiting sync.Map // by ID, the *time.Timer that gives a request up
-}
-
-// onProbe gives a request more time, or tells the scheduler that nobody waits for it.
-func (n *nested) onProbe(p *wire.NestedProbe, replyTo string) {
-	reply := &wire.Reply{Code: api.CodeNotFound}
-	if timer, ok := n.waiting.Load(p.ID); ok {
-		timer.(*time.Timer).Reset(wire.NestedTimeout)
-		reply.Code = api.CodeOK
-	}
-	n.conn.Send(replyTo, reply)
-}
-
-// send returns the leader's response. It retries only while it is certain that no leader has received the request.
-func (n *nested) send(ctx context.Context, m *wire.NestedRequest) (*wire.NestedResponse, error) {
-	// Without a deadline, the bus would apply its request_timeout. A call may wait as long as it may run.
-	ctx, cancel := context.WithTimeout(ctx, 2*api.MaxTimeout)
-	defer cancel()
-	timer := time.AfterFunc(wire.NestedTimeout, cancel)
-	defer timer.Stop()
-	n.waiting.Store(m.ID, timer)
-	defer n.waiting.Delete(m.ID)
-	for range tasks.Poll(ctx, leaderRetryInterval) {
-		var a wire.NestedResponse
-		err := n.conn.Request(ctx, wire.SubjectLeader(n.cfg.Zone, "query"), &wire.Query{Kind: wire.KindNested, Nested: m}, &a)
-		switch {
-		case errors.Is(err, messaging.ErrNoResponders):
-			continue
-		case err == nil && a.Code != api.CodeOK:
-			return nil, errors.New(a.Message)
-		case err == nil && (a.Status < 200 || a.Status > 999):
-			return nil, fmt.Errorf("the zone's leader has sent the status %d", a.Status)
-		case err == nil:
-			return &a, nil
-		}
-		break
-	}
-	return nil, fmt.Errorf("no response from the leader of zone %s: the call may or may not have run", n.cfg.Zone)
-}
 
 // caller serves the requests of one sandbox. It knows the sandbox's calls, so that the function need not say how deep
 // in a chain it is. A nil caller belongs to a function that calls none.

@@ -93,6 +93,7 @@ func TestNestedCallsWaitWhileTheLeaderProbes(t *testing.T) {
 			cfg: &Config{Zone: "z"}, conn: conn, results: memstore.New(64 << 20),
 			loop: newLoop(t.Context(), nil),
 		}
+		n.epoch.Store(&api.Epoch{})
 		c, began := n.newCaller(1, callerRun(0)), time.Now()
 		post := func(body string) *httptest.ResponseRecorder {
 			w := httptest.NewRecorder()
@@ -117,6 +118,35 @@ func TestNestedCallsWaitWhileTheLeaderProbes(t *testing.T) {
 		if took := time.Since(began); w.Code != http.StatusServiceUnavailable || took < time.Minute ||
 			took > time.Minute+wire.NestedTimeout {
 			t.Errorf("after %v: %d %s", took, w.Code, w.Body)
+		}
+	})
+}
+
+// A reconnect loses the request or its response, so no probe arrives.
+func TestNestedCallAsksAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hub, err := membus.NewHub(membus.DefaultConfig())
+		if err != nil {
+			t.Fatal(err)
+		}
+		bus := hub.Connect()
+		defer func() { _ = bus.Close() }()
+		conn := messaging.NewConn(t.Context(), bus, slog.New(slog.DiscardHandler))
+		n := &nested{cfg: &Config{Zone: "z"}, conn: conn}
+		n.epoch.Store(&api.Epoch{Generation: 1, Revision: 7})
+		replies := []*wire.NestedResponse{{Code: api.CodeUnavailable}, {Status: http.StatusTeapot}}
+		_, err = conn.Subscribe(messaging.OnRequest(conn, wire.SubjectLeader("z", "query"), func(q *wire.Query, to string) {
+			if q.Kind == wire.KindNestedAgain && q.Arg == "1.7" {
+				conn.Send(to, replies[0])
+				replies = replies[1:]
+			}
+		}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		a, err := n.send(t.Context(), &wire.NestedRequest{ID: "r"})
+		if err != nil || a.Status != http.StatusTeapot {
+			t.Errorf("got %+v, %v", a, err)
 		}
 	})
 }

@@ -170,6 +170,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		nested: &nested{cfg: &d.cfg, conn: d.conn, results: deps.Results, loop: d.loop},
 		boxes:  map[uint64]*box{}, cancels: map[string]context.CancelCauseFunc{},
 	}
+	d.boxes.nested.epoch.Store(&epoch)
 	if cfg.LogOutput {
 		d.boxes.export = newLogExporter(&cfg, deps.Output)
 	}

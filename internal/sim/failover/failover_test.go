@@ -9,8 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/oklog/ulid/v2"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
+	"github.com/rubato-faas/rubato/zonesched/term"
 )
 
 // bug is a fault that a test plants in the model, to see that it is found.
@@ -58,6 +61,12 @@ const (
 	isolateHalf // see isolateWithHalf
 	bothLeaders // see killBothLeaders
 	nodesFirst  // see loseNodesFirst
+	// These are the events of an ordinary day, see ordinaryDay.
+	silentServer
+	reconnectStorm
+	restartLeaders
+	silentLeader
+	killedWhileOtherHangs
 )
 
 const (
@@ -79,6 +88,7 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 	}
 	if only != nil {
 		w.kinds = only
+		w.flawless = only[0] >= silentServer
 	}
 	zones := 1 + int(seed%2)
 	w.slow = w.between(10*time.Millisecond, 400*time.Millisecond)
@@ -96,12 +106,16 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 		w.topic = &topic{}
 		w.after(quiet/2, w.publish)
 	}
+	if w.flawless { // the first leaders know nothing of the time before them, until they are no longer new
+		w.now = start.Add(-term.InheritFor)
+	}
 	for _, z := range w.zones {
 		for i := range z.schedulers {
 			z.schedulers[i].start()
 			z.nodes[i].start()
 		}
 	}
+	w.runFor(start.Sub(w.now))
 	w.after(quiet/2, w.load)
 	w.after(quiet, w.fail)
 	w.runFor(trouble)
@@ -169,6 +183,9 @@ func (w *world) functions() (fs []api.Function) {
 			Tenant: "t", Name: name, Version: 1, Runtime: api.RuntimeProcess, Artifact: fmt.Sprintf("%064d", i),
 			ArtifactBytes: 1 << 10, MemoryMB: 128, Timeout: time.Minute,
 		})
+		if w.flawless && name == "long" { // so that many calls are forwarded
+			fs[i].Sites = []string{w.zones[len(w.zones)-1].name}
+		}
 	}
 	return fs
 }
@@ -177,6 +194,10 @@ func (w *world) functions() (fs []api.Function) {
 func (w *world) fail() {
 	left := trouble - w.now.Sub(start)
 	if left < time.Second {
+		return
+	}
+	if w.flawless {
+		w.ordinaryDay(w.kinds[0])
 		return
 	}
 	z := w.zones[w.rng.IntN(len(w.zones))]
@@ -243,7 +264,15 @@ func (w *world) fail() {
 	w.after(w.between(0, 2*time.Second), w.fail)
 }
 
-func nameOf(id string) string { name, _, _ := strings.Cut(id, "."); return name }
+// datePrefix begins the ID of a synchronous call with its time, as a gateway does.
+func datePrefix(now time.Time) string {
+	return strings.ToLower(ulid.MustNew(ulid.Timestamp(now), nil).String()[:10]) + "+"
+}
+
+func nameOf(id string) string {
+	name, _, _ := strings.Cut(id[strings.Index(id, "+")+1:], ".")
+	return name
+}
 
 // explain runs a seed again, and tells what happened to the call that went wrong.
 func explain(seed uint64, only ...fault) string {

@@ -91,12 +91,16 @@ func (t *transit) send(view *delivery.LeaderView, a *delivery.Action) {
 		return
 	}
 	kind := "invoke"
+	ar.Remote, ar.FirstLeader = true, a.FirstLeader
 	if t.grant == nil {
 		ar.Leader = view.Epoch
 	} else {
 		kind, ar.Grant, ar.Sender = "forward", t.grant.GrantID, s.core.Epoch()
 		if !a.Resumed {
 			ar.GrantEpoch = t.grant.Epoch
+		}
+		if !a.FirstLeader.IsZero() {
+			ar.FirstLeader = t.grant.Epoch
 		}
 	}
 	s.toLeader(t.to, kind, func(l *scheduler) {
@@ -173,7 +177,7 @@ func (w *world) call(c *call) {
 		s = c.gateway
 	}
 	t := &transit{to: c.zone}
-	inv := &api.Invocation{ID: fmt.Sprintf("%s.%d", c.name, c.tries), Tenant: "t", Function: c.fn}
+	inv := &api.Invocation{ID: fmt.Sprintf("%s%s.%d", datePrefix(w.now), c.name, c.tries), Tenant: "t", Function: c.fn}
 	if c.keyed {
 		inv.IdemKey = c.name
 	}
@@ -192,6 +196,8 @@ func (w *world) call(c *call) {
 		case c.keyed && a.Code != api.CodeOK:
 			again()
 			return
+		case w.flawless && a.Code != api.CodeOK && !a.Rejected && !w.mayFail():
+			w.violated(inv.ID, "the call fails, although its gateway and all nodes are healthy: %s", a.Message)
 		case a.Rejected && ran > 0:
 			w.violated(inv.ID, "the call is rejected, but has run")
 		case a.Code == api.CodeOK && ran == 0:
@@ -211,7 +217,8 @@ func (w *world) ran(m *wire.Run, r *run) {
 	}
 	for _, e := range c.runs {
 		retryable := c.keyed || c.async
-		if retryable && !c.once && (c.delayed || mayRepeat(m, e, r, c.began)) || !retryable && unnoticed(m, e, c) {
+		excused := retryable && !c.once && (c.delayed || mayRepeat(m, e, r, c.began)) || !retryable && unnoticed(m, e, c)
+		if excused && !w.flawless {
 			continue
 		}
 		w.violated(m.Call.ID, "the call runs twice: on %s at %.4f, and on %s", e.on.name, e.began.Sub(start).Seconds(),
@@ -238,9 +245,9 @@ func (z *zone) ledSince(then time.Time) bool {
 }
 
 // mayRepeat reports whether a call with a key, which has run as e, may run again as r: a node had a fault, or the
-// leader cannot know of it. It may not know all nodes yet. What another zone has run does not count.
+// leader cannot know of it. It may not know all nodes yet.
 func mayRepeat(m *wire.Run, e, r *run, since time.Time) bool {
-	if e.on.zone != r.on.zone || e.on.failedSince(since) || r.on.failedSince(since) ||
+	if e.on.failedSince(since) || r.on.failedSince(since) ||
 		e.on.rejoins(e.began) || r.on.rejoins(r.began) {
 		return true
 	}

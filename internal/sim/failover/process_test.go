@@ -26,6 +26,9 @@ type process struct {
 	disconnects int       // how often it has lost its connection
 	moved       time.Time // when island last changed
 	split       time.Time // when it was last in another part
+	// silenced: its server of the bus is silent, and it has not noticed yet. stalled has what it has sent meanwhile.
+	silenced bool
+	stalled  []func()
 }
 
 // do runs f in the process. A paused process does so after its pause.
@@ -56,6 +59,9 @@ func (p *process) repeat(d time.Duration, f func()) {
 func (p *process) send(to *process, subject string, f func()) {
 	life := to.life
 	switch {
+	case p.silenced:
+		p.stalled = append(p.stalled, func() { p.send(to, subject, f) })
+		return
 	case p.partition < 0:
 		p.late = append(p.late, func() { p.send(to, subject, f) })
 		return
@@ -64,7 +70,7 @@ func (p *process) send(to *process, subject string, f func()) {
 	}
 	deliver := func() {
 		switch {
-		case to.partition < 0 || to.life != life:
+		case to.partition < 0 || to.silenced || to.life != life:
 		case to.paused && subject == "reply":
 			to.news = slices.Insert(to.news, 0, f)
 		case to.paused && subject == "hello":
@@ -130,6 +136,26 @@ func (p *process) cutFor(d time.Duration, partition int) {
 		p.connect(partition)
 		p.after(d, func() { p.connect(0) })
 	}
+}
+
+// silenceFor makes the process's server silent, until the process moves to another one after d. Half of these servers
+// have only stalled, and deliver its messages seconds later.
+func (p *process) silenceFor(d time.Duration) {
+	p.note("", "the server of %s is silent", p.name)
+	p.silenced = true
+	p.after(d, func() {
+		p.note("", "%s has moved to another server", p.name)
+		stalled := p.stalled
+		p.silenced, p.stalled = false, nil
+		p.disconnects++
+		if p.rng.IntN(2) == 0 {
+			p.in(p.between(0, 4*time.Second), func() {
+				for _, send := range stalled {
+					send()
+				}
+			})
+		}
+	})
 }
 
 func (p *process) etcdFor(d time.Duration) {

@@ -226,7 +226,7 @@ func (s *scheduler) stepCallers(ev *callers.Event) {
 		case callers.ActBegin:
 			ar := a.Arrival
 			s.step(&zonesched.Event{Kind: zonesched.EvArrive, Call: ar.Call, GrantID: ar.Grant, GrantEpoch: ar.GrantEpoch,
-				Epoch: ar.Sender, Resumed: ar.Resumed})
+				Epoch: ar.Sender, Resumed: ar.Resumed, Remote: ar.Remote, FirstLeader: ar.FirstLeader})
 		case callers.ActRespond:
 			a.Respond(a.Response)
 		case callers.ActCancel:
@@ -309,7 +309,7 @@ func (s *scheduler) act(a *zonesched.Action) {
 		zone := a.To
 		s.in(max(a.At.Sub(s.now), 0), func() { s.askHeld(zone) })
 	case zonesched.ActHello:
-		s.hello(a.Node, &wire.Hello{Epoch: s.core.Epoch(), Leader: s.name, Partial: true})
+		s.hello(a.Node, &wire.Hello{Epoch: s.core.Epoch(), Leader: s.name, Partial: true, Horizon: true})
 	case zonesched.ActAskSandboxes:
 		if s.bug != neverRelists {
 			s.hello(a.Node, &wire.Hello{Epoch: a.Epoch, Check: true, Relist: true})
@@ -330,7 +330,9 @@ func (s *scheduler) act(a *zonesched.Action) {
 func (s *scheduler) hello(node string, h *wire.Hello) {
 	for _, n := range s.zone.nodes {
 		if node == "" || node == n.name {
-			ev := &nodeagent.Event{Kind: nodeagent.EvHello, Epoch: h.Epoch, Check: h.Check, Partial: h.Partial, Relist: h.Relist}
+			ev := &nodeagent.Event{
+				Kind: nodeagent.EvHello, Epoch: h.Epoch, Check: h.Check, Partial: h.Partial, Relist: h.Relist, Horizon: h.Horizon,
+			}
 			s.send(&n.process, "hello", func() { n.step(ev) })
 		}
 	}

@@ -14,7 +14,9 @@ import (
 
 // world is one run.
 type world struct {
-	homes     bool // the two zones use home zones
+	homes bool // the two zones use home zones
+	// flawless: no machine with a call fails in this run, so no call may fail or run twice.
+	flawless  bool
 	bug       bug
 	rng       *rand.Rand
 	now       time.Time

@@ -64,7 +64,7 @@ func (c *Callers) Step(ev *callers.Event) {
 			ar := a.Arrival
 			c.env.Loop.Step(&zonesched.Event{
 				Kind: zonesched.EvArrive, Call: ar.Call, GrantID: ar.Grant, GrantEpoch: ar.GrantEpoch, Epoch: ar.Sender,
-				Resumed: ar.Resumed, HeldFor: ar.Held,
+				Resumed: ar.Resumed, Remote: ar.Remote, FirstLeader: ar.FirstLeader, HeldFor: ar.Held,
 			})
 		case callers.ActRespond:
 			a.Respond(a.Response)
@@ -115,7 +115,8 @@ func (c *Callers) invokeRoute(subject string, forwarded, resumed bool) messaging
 		}
 		ar := &callers.Arrival{
 			Call: &req.Call, Leader: req.Leader, Grant: req.GrantID, GrantEpoch: req.GrantEpoch, Sender: req.Sender,
-			Resumed: resumed || req.Resumed, Respond: func(a *wire.Response) { e.Send(replyTo, a) },
+			Resumed: resumed || req.Resumed, FirstLeader: req.FirstLeader, Remote: true,
+			Respond: func(a *wire.Response) { e.Send(replyTo, a) },
 		}
 		accept := func() {
 			e.identify(e.Tasks.Ctx, &req.Call)

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"errors"
+	"net"
 	"sync"
 	"time"
 
@@ -214,6 +215,10 @@ func (c *deliverer) start(ctx context.Context, to *target, leader *LeaderState, 
 		m.Leader = leader.Epoch
 	}
 	if a.Resumed {
+		m.FirstLeader = a.FirstLeader
+		if to.Forwarded && !a.FirstLeader.IsZero() { // only the leader of its grant could accept the first copy
+			m.FirstLeader = m.GrantEpoch
+		}
 		subject, m.GrantEpoch = to.resume, api.Epoch{}
 	}
 	if m.Call.HTTP != nil {
@@ -230,7 +235,7 @@ func (c *deliverer) start(ctx context.Context, to *target, leader *LeaderState, 
 	return t
 }
 
-// request sends a call over the bus and waits for the reply. It returns EvTick if ctx is canceled first.
+// request sends a call over the bus and waits for the reply. It returns EvTick if there will be none.
 func (c *deliverer) request(ctx context.Context, subject string, m *wire.Invoke) delivery.Event {
 	a := &wire.Response{}
 	b, err := wire.Encode(m)
@@ -243,6 +248,8 @@ func (c *deliverer) request(ctx context.Context, subject string, m *wire.Invoke)
 		return delivery.Event{Kind: delivery.EvNoResponders}
 	case errors.Is(err, context.Canceled):
 		return delivery.Event{}
+	case sent && (errors.Is(err, api.ErrOverloaded) || errors.As(err, new(*net.OpError))):
+		return delivery.Event{} // the connection is broken, so the probes will find that the call was lost
 	case err == nil:
 		err = wire.Decode(b, a)
 	}

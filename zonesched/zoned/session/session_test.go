@@ -101,12 +101,9 @@ func TestAnswersThatWillNotComeAreNotWaitedFor(t *testing.T) {
 			asked.Store(0)
 			call := &api.Invocation{ID: "i1", Tenant: "t", Function: "f", IdemKey: key}
 			a := mgr.forward(t.Context(), call)
-			want := api.CodeUnavailable
-			if key != "" {
-				want = api.CodeOK // it may run twice, so it is resumed
-			}
-			if a.Code != want || a.Moved || a.Rejected || asked.Load() < 5 {
-				t.Errorf("key %q: %+v after %d probes: want %s after at least 5", key, a, asked.Load(), want)
+			if a.Code != api.CodeOK || asked.Load() < 5 {
+				t.Errorf("key %q: %+v after %d probes: want the response to the resumed call after at least 5", key, a,
+					asked.Load())
 			}
 		}
 	})
