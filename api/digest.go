@@ -130,6 +130,8 @@ type Digest struct {
 	Health *ZoneHealth `msgpack:"h,omitempty" json:"health,omitempty"`
 	// Release is that of the zone's leader. It is empty up to 0.6.0.
 	Release string `msgpack:"rel,omitempty" json:"release,omitempty"`
+	// Leader is the name of the scheduler that leads the zone. It is empty up to 0.8.0.
+	Leader string `msgpack:"ldr,omitempty" json:"leader,omitempty"`
 	// PullsShares is always true. Without it, coordinators of 0.4.0 would announce the whole table of shares.
 	PullsShares bool `msgpack:"ps,omitempty" json:"-"`
 	// FallbackDecides is always false. It exists for programs that were written against 0.1.0.
@@ -169,6 +171,9 @@ func (d *Digest) Newer(o *Digest) bool {
 func (d *Digest) Validate() error {
 	var v Validator
 	v.Add(CheckName("zone", d.Zone))
+	if d.Leader != "" {
+		v.Add(CheckName("leader", d.Leader))
+	}
 	v.Require(d.Tier <= TierEdge, "tier %d", d.Tier)
 	v.Require(len(d.Region) <= MaxNameLen, "region of %d bytes: want at most %d", len(d.Region), MaxNameLen)
 	v.Require(len(d.Site) <= MaxNameLen, "site of %d bytes: want at most %d", len(d.Site), MaxNameLen)

@@ -35,7 +35,8 @@ func zoneState(z *coordinator.ZoneStatus) string {
 
 func newZones(g *globals) *cobra.Command {
 	return &cobra.Command{
-		Use: "zones", Short: "List zones and the share of calls that each may forward", Args: cobra.NoArgs,
+		Use: "zones", Short: "List zones, their leaders and the share of calls that each may forward",
+		Args:    cobra.NoArgs,
 		Example: "  rubato zones -o json",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
 			var s globald.Status
@@ -144,6 +145,7 @@ type zoneColumn struct {
 
 func optionalColumns() []zoneColumn {
 	return []zoneColumn{
+		{"LEADER", func(d *api.Digest) string { return d.Leader }},
 		{"LINK kB/s", func(d *api.Digest) string {
 			if d.Link == nil {
 				return ""

@@ -4786,6 +4786,7 @@ components:
             dead_letters: {type: integer}
             problems: {type: integer}
         home_zones: {type: boolean, description: Its leader has that setting on.}
+        leader: {type: string, description: The scheduler that leads it. Missing up to 0.8.0.}
         release: {type: string, description: That of its leader.}
         input_sites: {type: array, items: {type: string}, description: Sites with inputs of recent calls.}
         drained: {type: boolean}

@@ -134,7 +134,7 @@ func TestCallerLeavesWhileItsCallWaitsForTheLoop(t *testing.T) {
 	})
 }
 
-// queryCounter is a bus that counts queries about calls. With old, the leader does not know that for many.
+// queryCounter is a bus that counts queries about calls.
 type queryCounter struct {
 	messaging.Bus
 	single, batch atomic.Int64

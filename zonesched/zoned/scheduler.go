@@ -229,7 +229,7 @@ func (s *scheduler) sendDigest() {
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
 		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
 		Trial: c.TrialRuns(), Regions: s.regions.byDistance(), Drained: s.drained.Load(), Release: release(),
-		Health: s.zoneHealth(),
+		Health: s.zoneHealth(), Leader: s.cfg.Name,
 	}
 	for _, f := range c.FunctionLoads(time.Now(), api.MaxDigestClasses) {
 		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
