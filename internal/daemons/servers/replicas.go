@@ -152,23 +152,61 @@ func (all storeStates) current(stream string) bool {
 	return false
 }
 
-// compare returns the streams of which a machine has fewer messages than another one at the same position. complete
-// means that all its replicas were at the others' positions.
-func (all storeStates) compare(machine string) (lacking []string, complete bool) {
-	complete = true
-	for stream, own := range all[machine].Replicas {
+// comparison says how a machine's replicas differ from the others at the same position.
+type comparison struct {
+	lacking []string // streams of which it has fewer messages than another machine
+	// surplus are the streams of which it alone has more. The NATS server drops a deletion that it applies while it
+	// shuts down, so the majority is right then.
+	surplus  []string
+	complete bool // all its replicas were at the others' positions
+}
+
+func (all storeStates) compare(machine string) comparison {
+	c := comparison{complete: true}
+	replicas := all[machine].Replicas
+	for _, stream := range slices.Sorted(maps.Keys(replicas)) {
+		own := replicas[stream]
+		if stream == fsck.MetaGroup || own.Size == 0 {
+			continue
+		}
+		machines := map[uint64]int{} // by their number of messages
 		for _, state := range all {
 			switch other, ok := state.Replicas[stream]; {
-			case !ok || stream == fsck.MetaGroup || own.Size == 0:
+			case !ok:
 			case own.Position == "" || own.Position != other.Position:
-				complete = false
-			case own.Messages < other.Messages:
-				lacking = append(lacking, stream)
+				c.complete = false
+			default:
+				machines[other.Messages]++
 			}
 		}
+		counts := slices.Sorted(maps.Keys(machines))
+		inMajority := func(messages uint64) bool { return 2*machines[messages] > own.Size }
+		switch {
+		case len(counts) < 2 || inMajority(own.Messages):
+		case own.Messages < counts[len(counts)-1]:
+			c.lacking = append(c.lacking, stream)
+		case slices.ContainsFunc(counts, inMajority):
+			c.surplus = append(c.surplus, stream)
+		}
 	}
-	slices.Sort(lacking)
-	return slices.Compact(lacking), complete
+	return c
+}
+
+func (c *comparison) remarks() (all []wire.Remark) {
+	const replace = "move servers/nats/jetstream/*/streams/STREAM out of its state directory, and start it. " +
+		"It then copies the stream from the other servers."
+	for _, stream := range c.lacking {
+		all = append(all, wire.Remark{
+			Urgent: true, Problem: "lacks messages of stream " + stream + " that another replica has", Fix: "Stop it, " + replace,
+		})
+	}
+	for _, stream := range c.surplus {
+		all = append(all, wire.Remark{
+			Advice: true, Problem: "has messages of stream " + stream + " that the other replicas lack",
+			Fix: "It has probably missed a deletion during a restart. Unless the others' disks were damaged, stop it, " + replace,
+		})
+	}
+	return all
 }
 
 // Inspector returns the problems of the embedded NATS servers' data, by machine.
@@ -196,17 +234,9 @@ func (c Config) Inspect(ctx context.Context) map[string][]wire.Remark {
 		states, _ := fetchStates(ctx, c) // health checks report unusable certificates
 		done := true
 		for _, machine := range slices.Sorted(maps.Keys(states)) {
-			remarks := states[machine].Remarks
-			lacking, complete := states.compare(machine)
-			done = done && complete
-			for _, stream := range lacking {
-				remarks = append(remarks, wire.Remark{
-					Urgent: true, Problem: "lacks messages of stream " + stream + " that another replica has",
-					Fix: "Stop it, move servers/nats/jetstream/*/streams/STREAM out of its state directory, and start it. " +
-						"It then copies the stream from the other servers.",
-				})
-			}
-			for _, r := range remarks {
+			compared := states.compare(machine)
+			done = done && compared.complete
+			for _, r := range slices.Concat(states[machine].Remarks, compared.remarks()) {
 				if !slices.Contains(out[machine], r) {
 					out[machine] = append(out[machine], r)
 				}
