@@ -20,7 +20,7 @@ import (
 func (z *Zone) lead(now time.Time, epoch api.Epoch, after bool, out []Action) []Action {
 	out = z.expire(now, out) // before the first calls: the sandboxes of a node that failed long ago still look free
 	z.term.Begin(now, epoch, after)
-	z.term.Forgot(int64(z.drained.At(now)))
+	z.term.Forgot(int64(z.fleet.drained.At(now)))
 	z.records.impact = zoneview.FailoverImpact{}
 	z.expectedKeys = map[string]*node{}
 	for _, n := range z.fleet.nodes {
@@ -96,10 +96,10 @@ func (z *Zone) reported(now time.Time, n *node, hb *wire.Heartbeat, out []Action
 
 // noteDraining keeps the horizon of a node that drains, also on a standby. That node may be gone before the next term,
 // and its last report may precede its last acknowledgements.
-func (z *Zone) noteDraining(now time.Time, hb *wire.Heartbeat) {
-	z.drained.Add(now, callid.Horizon(hb.Horizon))
+func (fl *fleet) noteDraining(now time.Time, hb *wire.Heartbeat) {
+	fl.drained.Add(now, callid.Horizon(hb.Horizon))
 	for _, id := range hb.Known() {
-		z.drained.Add(now, callid.HorizonOf(id))
+		fl.drained.Add(now, callid.HorizonOf(id))
 	}
 }
 
@@ -139,8 +139,8 @@ func (z *Zone) reportReceived(now time.Time, silent *bool, out []Action) []Actio
 func (c *call) mayHaveRun() bool { return c.resumed || c.inv.Retryable() }
 
 // hasResponded reports whether a resumed call of this zone has completed here. Its response was lost.
-func (z *Zone) hasResponded(inv *api.Invocation) bool {
-	before, _ := z.records.Get(inv.ID)
+func (rc *recorder) hasResponded(inv *api.Invocation) bool {
+	before, _ := rc.Get(inv.ID)
 	return inv.Forwarded == "" && before.Ended && before.Kind != api.DecisionRefused.String()
 }
 
@@ -206,13 +206,13 @@ func (z *Zone) inDoubt(now time.Time, c *call) bool {
 	if z.term.Knows(c.inv.ID) {
 		return false
 	}
-	return !z.term.Complete(now) || z.mayHaveEnded(now, c) || z.peers.mayBeElsewhere(now, c)
+	return !z.term.Complete(now) || c.mayHaveEnded(now, &z.term) || z.peers.mayBeElsewhere(now, c)
 }
 
 // mayHaveEnded reports whether the call's gateway may have missed an earlier leader's response, and the witnesses may
 // have forgotten the call since.
-func (z *Zone) mayHaveEnded(now time.Time, c *call) bool {
-	return c.inv.MayHaveEnded && term.MayHaveForgotten(z.term.Horizon(), c.inv.ID, now.Sub(c.arrived))
+func (c *call) mayHaveEnded(now time.Time, t *term.Term) bool {
+	return c.inv.MayHaveEnded && term.MayHaveForgotten(t.Horizon(), c.inv.ID, now.Sub(c.arrived))
 }
 
 const inDoubtMessage = "the zone's leader failed while it had the call; the call may or may not have run"
@@ -229,7 +229,7 @@ func (z *Zone) resume(now time.Time, c *call, out []Action) ([]Action, bool) {
 		return out, false
 	}
 	n := z.fleet.byName[before.Node]
-	switch before.Next(n.asWitness(c.inv.ID), c.once(), z.mayHaveEnded(now, c)) {
+	switch before.Next(n.asWitness(c.inv.ID), c.once(), c.mayHaveEnded(now, &z.term)) {
 	case term.AtNode:
 		return z.resumeOn(now, c, n, before.Attempt, out), true
 	case term.AtZone:

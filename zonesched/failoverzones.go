@@ -41,7 +41,7 @@ func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zone
 	for _, id := range sortedKeys(inherited) {
 		out = append(out, zoneview.HeldCall{ID: id, Key: inherited[id]})
 	}
-	if gap, incomplete := z.heldGap(now, zone); incomplete {
+	if gap, incomplete := z.served.heldGap(now, zone, &z.fleet); incomplete {
 		out = append(out, gap)
 	}
 	return out
@@ -49,26 +49,21 @@ func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zone
 
 // heldGap says which recent calls of another zone HeldFor may lack: those that completed before this term, and those
 // that were forgotten early.
-func (z *Zone) heldGap(now time.Time, zone string) (gap zoneview.HeldCall, incomplete bool) {
+func (s *servedCalls) heldGap(now time.Time, zone string, fl *fleet) (gap zoneview.HeldCall, incomplete bool) {
 	horizon := callid.NoneForgotten
-	if forgotten, exists := z.served.forgotten[zone]; exists && now.Sub(forgotten.last) < term.InheritFor {
+	if forgotten, exists := s.forgotten[zone]; exists && now.Sub(forgotten.last) < term.InheritFor {
 		horizon = forgotten.horizon
 		incomplete = true
 	}
-	if z.term.LedFor(now) < term.InheritFor {
-		if z.awaitsNodes(now) {
+	if fl.term.LedFor(now) < term.InheritFor {
+		// A new leader first needs its nodes' reports. Other zones do not count: two new leaders would wait for each other.
+		if fl.term.AwaitsUnknown(now) || !fl.nodesReported() {
 			return zoneview.HeldCall{Retry: true}, true
 		}
-		horizon = horizon.With(callid.Horizon(z.term.Horizon()))
+		horizon = horizon.With(callid.Horizon(fl.term.Horizon()))
 		incomplete = true
 	}
 	return zoneview.HeldCall{Horizon: int64(horizon)}, incomplete
-}
-
-// awaitsNodes reports whether this new leader still waits for nodes to report their calls. Other zones do not count:
-// two new leaders would wait for each other.
-func (z *Zone) awaitsNodes(now time.Time) bool {
-	return z.term.AwaitsUnknown(now) || !z.nodesReported()
 }
 
 // replaced reports whether the leader that forwards a call under the grant g has a successor that has asked for its

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
 
@@ -49,8 +50,9 @@ type fleet struct {
 	hardware    hardwareClasses
 	// nearestMs is the least distance.leastMs at the last tick.
 	nearestMs float64
-	asking    []time.Time // when nodes were asked for their objects, see compareObjects
-	returns   []time.Time // when the nodes that have returned since the last tick fell silent, see silence.go
+	asking    []time.Time          // when nodes were asked for their objects, see compareObjects
+	returns   []time.Time          // when the nodes that have returned since the last tick fell silent, see silence.go
+	drained   callid.RecentHorizon // covers the calls of the nodes that have drained recently
 	tickedAt  time.Time
 	behind    time.Duration // how much later than usual the last report was read, see readLate
 

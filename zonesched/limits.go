@@ -143,12 +143,12 @@ func (z *Zone) countsAll(now time.Time) bool {
 	if z.term.LedFor(now) < term.ReportTimeout && !z.term.KnowsNodes(now) {
 		return false
 	}
-	return z.nodesReported()
+	return z.fleet.nodesReported()
 }
 
 // nodesReported reports whether all live nodes have reported to this leader.
-func (z *Zone) nodesReported() bool {
-	return z.term.Silent() == 0 || !slices.ContainsFunc(z.fleet.nodes, func(n *node) bool { return n.health.silent })
+func (fl *fleet) nodesReported() bool {
+	return fl.term.Silent() == 0 || !slices.ContainsFunc(fl.nodes, func(n *node) bool { return n.health.silent })
 }
 
 // KnowsRunning reports whether all nodes and other zones have told this leader which calls they have, or are lost.

@@ -36,7 +36,7 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 	}
 	z.fleet.noteReturn(now, n, hb)
 	if hb.Draining {
-		z.noteDraining(now, hb)
+		z.fleet.noteDraining(now, hb)
 	}
 	leaves, profile := hb.Draining && n.health.serves(), n.profile
 	z.fleet.describe(now, n, hb)

@@ -78,7 +78,7 @@ func (s *servedCalls) add(now time.Time, inv *api.Invocation, a *wire.Response) 
 	}
 }
 
-// trim forgets the calls of a list that are too old, and makes room for one more.
+// trim forgets the calls of a list that are too old, and frees a place for one more.
 func (s *servedCalls) trim(now time.Time, list []servedCall) []servedCall {
 	for len(list) > 0 && (now.Sub(list[0].at) >= term.InheritFor || len(list) >= s.maxCalls) {
 		oldest := &list[0]
@@ -103,24 +103,25 @@ func (s *servedCalls) expire(now time.Time) {
 const lostResponseMessage = "the response to the call was lost; the call may or may not have run"
 
 // earlierResponse returns the response to a call of another scheduler that must not run again, or nil if it may run.
-func (z *Zone) earlierResponse(now time.Time, ev *Event) *wire.Response {
+// The call must not be in progress.
+func (s *servedCalls) earlierResponse(now time.Time, ev *Event, fl *fleet) *wire.Response {
 	inv := ev.Call
 	isRetry := inv.Retryable() && !ev.Resumed // the queue repeats a lost attempt under the same ID
-	if isRetry || z.calls[inv.ID] != nil {
+	if isRetry {
 		return nil
 	}
 	key := callKey{inv.Forwarded, inv.ID}
-	if a, kept := z.served.responses.Get(now, key); kept {
+	if a, kept := s.responses.Get(now, key); kept {
 		return new(*a)
 	}
-	forgotten, hasForgotten := z.served.forgotten[key.from]
-	mayBeForgotten := inv.MayHaveEnded && hasForgotten && forgotten.horizon.Covers(inv.ID) && !z.term.Knows(inv.ID)
-	inDoubt := !inv.Retryable() && (z.served.known[key] || mayBeForgotten)
+	forgotten, hasForgotten := s.forgotten[key.from]
+	mayBeForgotten := inv.MayHaveEnded && hasForgotten && forgotten.horizon.Covers(inv.ID) && !fl.term.Knows(inv.ID)
+	inDoubt := !inv.Retryable() && (s.known[key] || mayBeForgotten)
 	if !inDoubt {
 		return nil
 	}
 	return &wire.Response{
 		ID: inv.ID, Code: api.CodeUnavailable, Message: lostResponseMessage, RetryMs: 100,
-		Timing: wire.Timing{Zone: z.cfg.Zone, Site: z.cfg.Site},
+		Timing: wire.Timing{Zone: fl.cfg.Zone, Site: fl.cfg.Site},
 	}
 }

@@ -18,8 +18,8 @@ import (
 //  3. After maxSilence it is lost in any case.
 
 const (
-	// togetherWithin is the time within which the last reports of nodes must be, if one cause has silenced them.
-	togetherWithin = time.Second
+	// cohortWindow is the time within which the last reports of nodes must be, if one cause has silenced them.
+	cohortWindow = time.Second
 	// maxSilence limits how long a silent node keeps its calls, unless Config.NodeTimeout is longer.
 	maxSilence = 30 * time.Second
 )
@@ -34,7 +34,7 @@ func (fl *fleet) noteReturn(now time.Time, n *node, hb *wire.Heartbeat) {
 	}
 	n.contact.returnedAt = now
 	// Nearly equal times are listed once. So there are at most a few hundred, however many nodes return.
-	if now.Sub(silentSince) < maxSilence && !hasTimeNear(fl.returns, silentSince, togetherWithin/10) {
+	if now.Sub(silentSince) < maxSilence && !hasTimeNear(fl.returns, silentSince, cohortWindow/10) {
 		fl.returns = append(fl.returns, silentSince)
 	}
 }
@@ -46,7 +46,7 @@ func hasTimeNear(times []time.Time, t time.Time, within time.Duration) bool {
 // checkSilence takes a live node through the stages. It runs at each tick. The node's next report may wait to be read
 // for as long as the last one that was read, whichever node sent that.
 func (z *Zone) checkSilence(now time.Time, n *node, out []Action) []Action {
-	if hasTimeNear(z.fleet.returns, n.contact.lastSeen, togetherWithin) {
+	if hasTimeNear(z.fleet.returns, n.contact.lastSeen, cohortWindow) {
 		n.contact.keptUntil = now.Add(z.cfg.NodeTimeout)
 	}
 	silence := now.Sub(n.contact.lastSeen) - z.fleet.behind
@@ -99,9 +99,9 @@ func (c *call) mustRetryNow(now time.Time) bool {
 
 // awaitsReturn reports whether a call that is past its timeout must not fail yet. Its node may have the result, and has
 // had no chance to send it. If that node is lost instead, the call can still be retried.
-func (z *Zone) awaitsReturn(now time.Time, c *call) bool {
+func (fl *fleet) awaitsReturn(now time.Time, c *call) bool {
 	n := c.run.node
-	cutOff := n.health.suspect || now.Sub(n.contact.returnedAt) < z.cfg.DispatchGrace
+	cutOff := n.health.suspect || now.Sub(n.contact.returnedAt) < fl.cfg.DispatchGrace
 	callerWaits := c.hard.IsZero() || now.Before(c.hard)
 	return cutOff && callerWaits && now.Sub(c.timeoutAt) < maxSilence
 }

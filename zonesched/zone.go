@@ -13,7 +13,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
-	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 	"github.com/rubato-faas/rubato/zonesched/breaker"
 	"github.com/rubato-faas/rubato/zonesched/record"
@@ -56,8 +55,6 @@ type Zone struct {
 
 	// expectedKeys has, by idempotency key, the node that listed it before it had to report to this leader.
 	expectedKeys map[string]*node
-	// drained covers the calls of the nodes that have drained recently.
-	drained callid.RecentHorizon
 	// offered counts the nodes whose free slots were offered again since the last tick. offerFrom is where the next
 	// tick continues. See offerAgain.
 	offered, offerFrom int
