@@ -223,7 +223,7 @@ screenshots: ## retake the screenshots of docs/guides/dashboard.md (needs Chromi
 	RUBATO_PICTURES=$(abspath docs/pictures) $(GO) test -count=1 -v -tags integration -run Pictures ./test/dashboard
 
 # CONTRIBUTING.md lists the names for FAULT.
-chaos: ## inject faults and upgrade under load, write bin/chaos.md (55 minutes; one fault: FAULT=kill-leader)
+chaos: ## inject faults and upgrade under load, write bin/chaos.md (an hour; one fault: FAULT=kill-leader)
 	@mkdir -p $(BIN)
 	RUBATO_CHAOS=$(abspath $(BIN))/chaos.md RUBATO_CHAOS_FAULT=$(FAULT) \
 		$(GO) test -count=1 -v -timeout 2h -tags integration -run Faults ./test/chaos

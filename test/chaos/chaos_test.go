@@ -131,6 +131,9 @@ func TestIntegrationFaults(t *testing.T) {
 	if len(phases) > 0 {
 		tables = append(tables, sourceTable(phases))
 	}
+	if selected(dayFault) {
+		t.Run(dayFault, func(t *testing.T) { tables = append(tables, table(testMaintenanceDay(t))) })
+	}
 	if selected(haproxyFault) {
 		t.Run(haproxyFault, testHomesBehindHAProxy)
 	}

@@ -45,6 +45,7 @@ type cluster struct {
 	links      []*relay.Relay      // of the edge site
 	hubServers []*process          // with regions, one in each
 	hosts      map[string]*machine // with regions, by name
+	loads      int                 // that were started
 	wan        wan                 // with distant regions
 	network    string              // with siblings, see randomNetwork
 	trust      *tls.Config         // with siblings
@@ -62,6 +63,8 @@ type options struct {
 	secrets bool   // the schedulers have a key for secrets
 	full    bool   // the first zone has more calls than slots, so it forwards some to the second one
 	homes   bool   // the two zones are siblings, with home zones
+	// day: a region with three servers, two zones and workers, whose load has all kinds of calls; see startDay.
+	day bool
 	// siblings is the number of zones of one region, each with one machine that runs "rubato site".
 	siblings int
 	// copies of the function share the calls, and each takes 0.3 s to start.
@@ -136,6 +139,8 @@ func newCluster(t *testing.T, o options) *cluster {
 		start = c.startEdge
 	case o.siblings > 0:
 		start = c.startSiblings
+	case o.day:
+		start = c.startDay
 	case o.regions:
 		start = c.startRegions
 	}
@@ -331,17 +336,30 @@ func (c *cluster) deploy() error {
 		if i < c.copies {
 			args = []string{"deploy", c.ledgerName(i), "--env", "START=300ms"}
 		}
-		cmd := exec.Command(c.rubato, append(args, c.function, "--memory", "64", "--env", "LEDGER="+c.ledger(),
-			"--isolation", "process")...) // the function writes to a file of the test
-		cmd.Env = c.clientEnv()
-		if out, err := cmd.CombinedOutput(); err != nil {
-			return fmt.Errorf("deploy: %w\n%s", err, out)
+		if err := c.deployLedger(args...); err != nil {
+			return err
+		}
+	}
+	if c.day {
+		if err := c.deployVariants(); err != nil {
+			return err
 		}
 	}
 	for _, z := range c.zones {
 		if err := z.serving(); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// deployLedger runs a deploy command that lacks the code and the common settings.
+func (c *cluster) deployLedger(args ...string) error {
+	cmd := exec.Command(c.rubato, append(args, c.function, "--memory", "64", "--env", "LEDGER="+c.ledger(),
+		"--isolation", "process")...) // the function writes to a file of the test
+	cmd.Env = c.clientEnv()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("deploy: %w\n%s", err, out)
 	}
 	return nil
 }

@@ -20,11 +20,23 @@ const (
 	async kind = "async" // accepted first; its record is read at the end
 )
 
+// variant says how a call reaches its function.
+type variant string
+
+const (
+	direct   variant = ""
+	large    variant = "large"    // its payload travels through the object store
+	nested   variant = "nested"   // another function passes it on
+	streamed variant = "streamed" // a web server streams its response
+)
+
 // call is what a caller saw of one call.
 type call struct {
 	kind       kind
 	key        string // names the call in the ledger; also its idempotency key, if it is keyed
 	zone       string
+	gateway    string // the scheduler that got it first
+	variant    variant
 	began      time.Time
 	took       time.Duration // of an asynchronous call: until it was accepted
 	work       time.Duration // how long its function runs

@@ -25,6 +25,8 @@ import (
 // load calls the function through all gateways of a cluster, and remembers what became of each call.
 type load struct {
 	c        *cluster
+	began    time.Time
+	round    string        // distinguishes the keys of successive loads in one cluster
 	every    time.Duration // between two calls of a zone
 	deadline atomic.Int64  // of new calls with a key, in ns
 	heavy    atomic.Int64  // see overload
@@ -47,7 +49,11 @@ func (l *load) overload(work time.Duration) { l.heavy.Store(int64(work)) }
 
 func startLoad(c *cluster, every, deadline time.Duration) *load {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &load{c: c, every: every, stop: cancel}
+	c.loads++
+	l := &load{c: c, began: time.Now(), every: every, stop: cancel}
+	if c.loads > 1 {
+		l.round = fmt.Sprint(c.loads, "-")
+	}
 	l.deadline.Store(int64(deadline))
 	if c.full {
 		l.overload(500 * time.Millisecond) // 40 calls a second then take 20 slots of its 16
@@ -74,7 +80,7 @@ func (l *load) zone(ctx context.Context, z *zone) {
 		default:
 			continue
 		}
-		c := call{kind: keyed, key: fmt.Sprintf("%s-%d", z.name, n), zone: z.name}
+		c := call{kind: keyed, key: fmt.Sprintf("%s-%s%d", z.name, l.round, n), zone: z.name}
 		switch n % 10 {
 		case 2, 5, 8:
 			c.kind = plain
@@ -89,6 +95,9 @@ func (l *load) zone(ctx context.Context, z *zone) {
 		default:
 			c.work = 5 * time.Millisecond
 		}
+		if l.c.day {
+			c.vary(n)
+		}
 		l.wg.Go(func() {
 			defer func() { <-open }()
 			l.call(z, &c, n)
@@ -100,7 +109,8 @@ func (l *load) zone(ctx context.Context, z *zone) {
 }
 
 func (l *load) call(z *zone, c *call, n int) {
-	inv := ledgerCall(l.c.ledgerName(n), c.key, c.work)
+	inv := c.invocation(l.c.ledgerName(n))
+	c.gateway = z.schedulers[n%len(z.schedulers)].name
 	inv.Deadline = time.Duration(l.deadline.Load())
 	c.began = time.Now()
 	var body []byte
@@ -112,6 +122,10 @@ func (l *load) call(z *zone, c *call, n int) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		inv.Deadline = 30 * time.Second
+		if c.variant == streamed {
+			body, c.err = z.stream(ctx, n, inv)
+			break
+		}
 		var res *client.Result
 		if res, c.err = z.at(n, len(z.gateways)).Invoke(ctx, inv); c.err == nil {
 			body = res.Body

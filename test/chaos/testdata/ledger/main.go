@@ -1,6 +1,6 @@
 // Command ledger is the function of the chaos tests. It records each execution: a line when it begins and another
 // when it ends, each in one write, so that a killed process cannot hide that a call ran. With BATCHES set, it is the
-// function of a source.
+// function of a source, and with WEB a web server.
 package main
 
 import (
@@ -14,6 +14,8 @@ import (
 type request struct {
 	Key string
 	Ms  int // how long to run
+	// Callee, unless empty, is a function that gets the call.
+	Callee string
 }
 
 func main() {
@@ -35,7 +37,14 @@ func main() {
 		_, err := fmt.Fprintf(file, "%s %s %d %d %s\n", what, key, os.Getpid(), time.Now().UnixNano(), home)
 		return err
 	}
+	if os.Getenv("WEB") != "" {
+		fmt.Fprintln(os.Stderr, serveStreams(write))
+		os.Exit(1)
+	}
 	lambda.Start(func(r request) (string, error) {
+		if r.Callee != "" {
+			return callNested(r, write)
+		}
 		if err := write("begin", r.Key); err != nil {
 			return "", err
 		}
