@@ -49,7 +49,7 @@ func (c *Control) TooOld() bool {
 	return c.Reads < oldestReader(fromSite) && !c.IsRestore()
 }
 
-// SiteAuthor, followed by the site's name, is the Control.Author that the hub's relay sets for a joined site.
+// SiteAuthor begins the Control.Author that the hub's relay sets for a joined site. The site's name follows.
 const SiteAuthor = "site "
 
 func oldestReader(atJoinedSite bool) int {
