@@ -162,8 +162,8 @@ func (c *Config) options(log *slog.Logger, denied *denials) ([]nats.Option, erro
 				log.Warn("NATS connection lost", "err", err)
 			}
 		}),
-		nats.ErrorHandler(func(_ *nats.Conn, sub *nats.Subscription, err error) {
-			denied.note(err)
+		nats.ErrorHandler(func(nc *nats.Conn, sub *nats.Subscription, err error) {
+			denied.note(err, nc.Stats().Reconnects > 0)
 			if sub != nil {
 				log.Warn("NATS error", "subject", sub.Subject, "err", err)
 				return

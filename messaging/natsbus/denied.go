@@ -19,11 +19,16 @@ type denials struct {
 	list []string
 }
 
-func (d *denials) note(err error) {
+// note remembers a violation. A permission to reply holds only on the connection that has received the request. So
+// after a reconnect, a rejected reply shows no missing permission, and the requester asks again.
+func (d *denials) note(err error, hasReconnected bool) {
 	if !errors.Is(err, nats.ErrPermissionViolation) {
 		return
 	}
 	_, what, _ := strings.Cut(err.Error(), "Violation for ") // like: Publish to "rb.g.status"
+	if hasReconnected && strings.HasPrefix(what, `Publish to "`+nats.InboxPrefix) {
+		return
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.list) < maxDenied && !slices.Contains(d.list, what) {
