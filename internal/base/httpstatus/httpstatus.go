@@ -1,8 +1,15 @@
-// Package httpstatus recognizes server errors in the results of handlers, without decoding them. Nodes and zone
-// schedulers use it for each call. It is safe for concurrent use.
+// Package httpstatus recognizes server errors in the results of handlers. Nodes and zone schedulers use it for each
+// call, so it decodes only those errors. It is safe for concurrent use.
 package httpstatus
 
-import "regexp"
+import (
+	"bytes"
+	"encoding/json"
+	"regexp"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+)
 
 // FirstServerError is the lowest HTTP status of a server error.
 const FirstServerError = 500
@@ -15,4 +22,34 @@ var serverError = regexp.MustCompile(`"statusCode": *"?5`)
 // IsServerError reports whether the gateway turns a handler's result into an HTTP status of 500 or more.
 func IsServerError(result []byte) bool {
 	return serverError.Match(result[:min(len(result), headBytes)])
+}
+
+// statusUnavailable is 503. Cores must not import net/http.
+const statusUnavailable = 503
+
+// IsRetryLater reports whether a response is a 503 with Retry-After. With that, a healthy server sheds load. head is
+// nil for the result of a handler.
+func IsRetryLater(head *api.HTTPResponse, result []byte) bool {
+	if head != nil {
+		return head.Status == statusUnavailable && hasRetryAfter(head.Header)
+	}
+	if !IsServerError(result) || !bytes.Contains(result[:min(len(result), headBytes+2)], []byte("503")) {
+		return false
+	}
+	var decoded struct {
+		StatusCode                 json.Number
+		Headers, MultiValueHeaders map[string]json.RawMessage
+	}
+	err := json.NewDecoder(bytes.NewReader(result)).Decode(&decoded) // a streamed body may follow
+	return err == nil && decoded.StatusCode == "503" &&
+		(hasRetryAfter(decoded.Headers) || hasRetryAfter(decoded.MultiValueHeaders))
+}
+
+func hasRetryAfter[V any](header map[string]V) bool {
+	for name := range header {
+		if strings.EqualFold(name, "Retry-After") {
+			return true
+		}
+	}
+	return false
 }
