@@ -162,14 +162,22 @@ func (p *Rubato) choose(c *Call, cands []Candidate, now, best int) Choice {
 }
 
 // asGoodAndLocal returns now, unless that must download, and a free candidate that has everything costs at most the
-// threshold more. A download is certain, while a shorter run may be an error of the predictions.
+// threshold more. A download is certain, while a shorter run may be an error of the predictions. The forest's errors
+// grow with the spread of the run times. So the margin is up to half of that spread, unless the averages, which know
+// the hardware classes, also expect the other candidate to be slower.
 func (p *Rubato) asGoodAndLocal(cands []Candidate, now int) int {
 	if cands[now].MissingBytes == 0 {
 		return now
 	}
-	at, least := now, p.costs[now]+Threshold(cands[now].Est.MedianMs())
+	est := &cands[now].Est
+	threshold, noise := Threshold(est.MedianMs()), min(est.Sigma, 1)/2*est.MedianMs()
+	at, least := now, math.Inf(1)
 	for i := range cands {
-		if cands[i].Free && cands[i].Local() && p.costs[i] < least {
+		margin := threshold
+		if k := &cands[i].Est; k.Source == api.SourceForest && k.AveragesMu <= est.AveragesMu {
+			margin = max(threshold, noise)
+		}
+		if cands[i].Free && cands[i].Local() && p.costs[i] < min(least, p.costs[now]+margin) {
 			at = i
 			least = p.costs[i]
 		}
