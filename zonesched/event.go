@@ -89,13 +89,15 @@ const (
 	// EvTrial: an earlier leader has stored this TrialState, see Inspector.TrialState. It precedes the term's first
 	// EvPolicy with a Trial.
 	EvTrial
+	// EvAcquit: an operator has returned the node ID to service. All functions forget their failures there.
+	EvAcquit
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
 	"brought", "stage", "secrets", "expect", "histories", "confirmed", "receipt", "streamed", "accounts", "purge",
-	"trial",
+	"trial", "acquit",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not

@@ -33,6 +33,7 @@ type fleet struct {
 	holdings    map[string]*holding // by function version
 	objects     map[uint64][]*node  // by hash of the object's key
 	profiles    []*profile          // by id; the first one has no labels
+	avoiding    []*function         // those that avoid a node, see sicknodes.go
 	codeUsers   codeUsers
 	totals      totals
 	affine      affinities

@@ -37,8 +37,8 @@ func (qu *queue) slotLeft(n *node, binds bool) {
 		if left == 0 {
 			return
 		}
-		if !n.fits(w.fn) || w.code.withheld && n.sandbox(w.fn.h) == nil { // such calls must not use up the limit
-			continue
+		if !n.fits(w.fn) || w.skips(n) || w.code.withheld && n.sandbox(w.fn.h) == nil {
+			continue // such calls must not use up the limit
 		}
 		left--
 		if binds && w.reserved != nil && w.reserved != n && w.reserved.health.serves() {

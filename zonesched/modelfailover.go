@@ -17,28 +17,12 @@ const (
 	maxServers = 3
 	// ejectAfter is how many failures in a row eject a server.
 	ejectAfter = 3
-	// The first ejection lasts minEjection. Each further one without a success doubles it, up to maxEjection.
-	minEjection, maxEjection = 30 * time.Second, 5 * time.Minute
 )
-
-// outlier is a server that has failed calls of a model since its last success.
-type outlier struct {
-	failures int
-	ejection time.Duration // the length of the last one
-	until    time.Time
-}
 
 // failure is a server that has failed a call. Without blame, it only lacks the call's route.
 type failure struct {
 	n     *node
 	blame bool
-}
-
-func (f *function) setOutlier(n *node, o outlier) {
-	if f.outliers == nil {
-		f.outliers = map[*node]outlier{}
-	}
-	f.outliers[n] = o
 }
 
 func (f *function) ejected(now time.Time, n *node) bool { return now.Before(f.outliers[n].until) }
@@ -58,7 +42,7 @@ func (f *function) avoids(now time.Time, n *node) bool {
 // loadFailed ejects n at once: the model's file may be damaged there, or too large. It reports whether another server
 // may do better.
 func (f *function) loadFailed(now time.Time, n *node) bool {
-	f.setOutlier(n, outlier{ejectAfter, maxEjection, now.Add(maxEjection)})
+	f.setOutlier(n, outlier{failures: ejectAfter, ejection: maxEjection, until: now.Add(maxEjection)})
 	return f.avoids(now, n)
 }
 
@@ -133,9 +117,9 @@ func (c *call) served(now time.Time, n *node) {
 			continue
 		}
 		o := f.outliers[failed.n]
-		if o.failures++; o.failures >= ejectAfter {
-			o.ejection = min(max(2*o.ejection, minEjection), maxEjection)
-			o.until = now.Add(o.ejection)
+		o.failures++
+		if o.failures >= ejectAfter {
+			o.eject(now)
 		}
 		f.setOutlier(failed.n, o)
 	}

@@ -94,6 +94,7 @@ func (in *Inspector) nodeView(now time.Time, n *node) zoneview.Node {
 		SeenMsAgo: ms(now.Sub(n.contact.lastSeen)), HealthCheck: n.contact.healthCheck, Server: n.spec.server,
 		S3Stores: n.s3Stores, CPUPressure: n.spec.pressure, CPUUsed: float64(n.spec.cpuUsed) / 1000,
 		Restrictions: n.listing.restrictions, GVisor: n.spec.gvisor, Downloads: n.downloadViews(),
+		Failing: n.failingFunctions(),
 	}
 	if times, since := n.slower(); times > 0 && n.health.live && n.spec.server == nil { // servers are unequal by nature
 		v.Slower, v.SlowForMs = math.Round(10*times)/10, ms(now.Sub(since))

@@ -15,6 +15,7 @@ type picker struct {
 	fleet    *fleet
 	policies *policies
 
+	call   *call // of the current decision
 	nodes  []picked
 	wanted []int32 // by a policy
 	stamp  uint64  // marks the nodes of the current decision
@@ -26,7 +27,7 @@ type picker struct {
 // those that have the call's inputs or sandboxes of its function, and a few nodes with a free slot, one of each
 // hardware class first. More nodes would not lead to better choices.
 func (pk *picker) pick(now time.Time, c *call, o *options) []picked {
-	pk.nodes = pk.nodes[:0]
+	pk.call, pk.nodes = c, pk.nodes[:0]
 	size, f := pk.cfg.Candidates, c.fn
 	if n := f.home(); n != nil {
 		pk.stamp++
@@ -36,7 +37,7 @@ func (pk *picker) pick(now time.Time, c *call, o *options) []picked {
 	if f.fitting(size) <= size {
 		for _, p := range f.on {
 			for _, n := range p.nodes {
-				if n.health.usable(now) && n.spec.memMB >= f.leastMB() {
+				if n.health.usable(now) && n.spec.memMB >= f.leastMB() && !c.skips(n) {
 					pk.nodes = append(pk.nodes, picked{n: n})
 				}
 			}
@@ -99,7 +100,7 @@ type picked struct {
 }
 
 func (pk *picker) pickOne(now time.Time, f *function, n *node, box *sandboxes) {
-	if n.stamp != pk.stamp && n.fits(f) && n.health.usable(now) && n.spec.memMB >= f.leastMB() {
+	if n.stamp != pk.stamp && n.fits(f) && n.health.usable(now) && n.spec.memMB >= f.leastMB() && !pk.call.skips(n) {
 		n.stamp = pk.stamp
 		pk.nodes = append(pk.nodes, picked{n: n, box: box})
 	}

@@ -91,11 +91,11 @@ func (pw *prewarms) ask(id string, minWarm int) {
 	}
 }
 
-// boxes counts the function's sandboxes on nodes in service, up to limit. Those that are starting count.
+// boxes counts the function's sandboxes on the nodes that it uses, up to limit. Those that are starting count.
 func (f *function) boxes(limit int) int {
 	have := 0
 	for _, n := range f.h.nodes {
-		if n.health.serves() && n.fits(f) {
+		if n.health.serves() && n.fits(f) && !f.isAvoiding(n) {
 			if have += n.boxes(f); have >= limit {
 				break
 			}
@@ -154,7 +154,7 @@ func (fl *fleet) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 	var best *node
 	least := 0
 	look := func(n *node) {
-		if !n.fits(f) || !n.health.usable(now) || n.free() <= 0 || !n.mayPrewarm(f) {
+		if !n.fits(f) || !n.health.usable(now) || n.free() <= 0 || !n.mayPrewarm(f) || f.isAvoiding(n) {
 			return
 		}
 		rank := 2 * n.boxes(f)
@@ -231,7 +231,7 @@ func anyAtMinWarm(out []*holding) bool {
 
 // prewarmFor starts a sandbox of f on n for a decision. It does nothing if n is nil, or in the pause after a failure.
 func (z *Zone) prewarmFor(now time.Time, f *function, n *node, out []Action) []Action {
-	if n == nil || now.Before(f.warmAt) || f.home() != nil {
+	if n == nil || now.Before(f.warmAt) || f.home() != nil || f.isAvoiding(n) {
 		return out
 	}
 	if n.needsDownload(now, f, n.sandbox(f.h)) {
@@ -292,6 +292,8 @@ func (pw *prewarms) result(now time.Time, p prewarming, m *wire.Completion) {
 		p.node.learnLoad(f, m)
 	} else if f.model != "" && m != nil && m.Code == api.CodeFunction {
 		f.loadFailed(now, p.node)
+	} else if m != nil && (m.Code == api.CodeFunction || m.Code == api.CodeDeadline) && f.model == "" {
+		pw.fleet.failedOn(now, f, p.node, 0)
 	}
 	if f.warmFails++; ok {
 		f.warmFails = 0

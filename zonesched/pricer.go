@@ -160,6 +160,9 @@ func (pr *pricer) add(
 
 // offer makes n's free slot the only candidate, without an estimate. It returns nil if w cannot use the slot.
 func (pr *pricer) offer(now time.Time, n *node, w *call) *options {
+	if w.skips(n) {
+		return nil
+	}
 	pr.none()
 	pr.lastRan = pr.fleet.affine.of(w.affinity)
 	pr.nodeCandidates(now, w, n, n.sandbox(w.fn.h), n.missing(w, 0))

@@ -32,6 +32,11 @@ func (in *Inspector) Problems(now time.Time) (all zoneview.Problems) {
 	for _, n := range fl.nodes {
 		all.Add(n.name, n.remarks(now)...)
 	}
+	for _, name := range sortedKeys(in.FailingNodes()) {
+		if len(all) < zoneview.MaxProblems {
+			all.Add(name, fl.byName[name].failingFunctions().Remark(name))
+		}
+	}
 	for _, id := range in.prewarms.asking {
 		if f := fl.fns[id]; f.warmFails >= failingStarts && f.boxes(api.MaxMinWarm) <= f.h.warming() {
 			all.Add("", wire.Remark{

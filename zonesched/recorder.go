@@ -125,6 +125,7 @@ func (rc *recorder) decided(now time.Time, c *call, o *options, ch *policy.Choic
 		d.Policy = rc.policies.fallback.Name()
 	}
 	d.Guarded = rc.policies.waitBreaker.Stopped() && rc.policies.hasBreakers()
+	d.Avoided, d.FailedOn, d.AnyNode = c.fn.avoidedNames(), c.failedOn, c.takesAnyNode
 	d.Shadow = record.Shadow{}
 	if o.shadow.asked {
 		d.Shadow = rc.shadowOf(&o.shadow)

@@ -65,3 +65,29 @@ func TestSlowNodesAreNamed(t *testing.T) {
 		t.Errorf("fast again, but %q", s)
 	}
 }
+
+// The predictor soon avoids a very slow node, so a few calls must do. They do not if all nodes have become slow.
+func TestFewVerySlowCallsNameANode(t *testing.T) {
+	for elsewhere, want := range map[float64]float64{1: 5, 5: 0} {
+		w := newWard(t, 2)
+		fl, f := &w.z.fleet, w.z.fleet.fns["t/f"]
+		observe := func(node string, factor float64) {
+			fl.observePace(w.now, f, fl.byName[node], math.Log(100), 100*factor)
+			w.pass(time.Second)
+		}
+		for i := range 100 {
+			observe(w.nodes[i%2], 1)
+		}
+		for range streakCalls {
+			observe("n0", 5)
+		}
+		observe("n1", elsewhere)
+		if got := w.view().Node(w.now, "n0").Slower; math.Abs(got-want) > .2 {
+			t.Errorf("with %v times as long elsewhere, the node is %v times slower", elsewhere, got)
+		}
+		observe("n0", 1)
+		if got := w.view().Node(w.now, "n0").Slower; got != 0 {
+			t.Errorf("after a fast call, it is %v times slower", got)
+		}
+	}
+}

@@ -89,7 +89,8 @@ func (f *function) sampleStart(n *node, m *wire.Completion, stalledMs float64, o
 		NewVersion: f.newVersion && !f.superseded(),
 	}
 	ofCall := sampleOf(m)
-	learnedFromCall := ofCall.Usable() && m.Outcome != api.OutcomeCrash && m.Echo.Sandbox != api.SandboxWarm
+	learnedFromCall := ofCall.Usable() && m.Outcome != api.OutcomeCrash && m.Echo.Sandbox != api.SandboxWarm &&
+		f.teaches(m)
 	if !learnedFromCall || m.Exchange && s.NewVersion { // a stream's sample comes only when it closes
 		s.StartMs = (m.InitMs - stalledMs) * (1 - n.gvisorShare(f))
 	}

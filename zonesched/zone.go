@@ -173,6 +173,8 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvHistories:
 		z.forecasts.restoreHistories(ev.Histories)
 		z.peers.budget.restore(now, ev.Spending)
+	case EvAcquit:
+		z.fleet.acquitNode(ev.ID)
 	case EvStage:
 		out = z.stage(now, ev, out)
 	}
@@ -191,6 +193,7 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	z.isolation.count(now, &z.fleet)
 	out = z.expire(now, out)
 	z.served.expire(now)
+	z.fleet.reviewEjections(now)
 	if !z.term.Leads() {
 		return out
 	}

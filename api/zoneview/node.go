@@ -1,6 +1,9 @@
 package zoneview
 
 import (
+	"fmt"
+	"strings"
+
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
@@ -51,8 +54,37 @@ type Node struct {
 	GVisor bool `json:"gvisor,omitempty"`
 	// HealthCheck is the node's last health check.
 	HealthCheck *wire.HealthCheck `json:"-"`
+	// Failing has the functions that avoid the node, or is nil.
+	Failing *Failing `json:"failing,omitempty"`
 	// Downloads are the large downloads of code that are in progress.
 	Downloads []Download `json:"downloads,omitempty"`
+}
+
+// Failing are the functions that fail or hang on a node, and succeed on others.
+type Failing struct {
+	Count     int      `json:"count"`
+	Functions []string `json:"functions"` // the first few, as "tenant/name"
+}
+
+// String returns a list like "main/a, main/b and 7 more". It is empty for nil.
+func (f *Failing) String() string {
+	if f == nil {
+		return ""
+	}
+	list := strings.Join(f.Functions, ", ")
+	if more := f.Count - len(f.Functions); more > 0 {
+		return fmt.Sprintf("%s and %d more", list, more)
+	}
+	return list
+}
+
+// Remark describes the problem of the node.
+func (f *Failing) Remark(node string) wire.Remark {
+	return wire.Remark{
+		Problem: "fails calls that succeed on other nodes, so these functions avoid it: " + f.String(),
+		Fix: "Check its DNS, its network and the allow-lists of their databases. After a repair, run: rubato drain " +
+			node + " --undo",
+	}
 }
 
 // Download is a node's download of a function's code.

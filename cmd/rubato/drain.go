@@ -37,6 +37,9 @@ stays drained, even across restarts, until you run drain --undo.
 The command first prints the node's current load. "rubato nodes" shows the node as draining while calls are
 running, then as drained.
 
+--undo also makes all functions forget their failures on the node, so a repaired node gets its calls back at
+once. The node need not be drained for that.
+
 With --region instead of a node, /servingz fails at the region's gateways, and other sites forward nothing to
 it, not even calls of pinned functions. Its queues, schedules, sources and remaining callers are still served.
 The gateways close each connection after its response, so that DNS or a TCP load balancer can move the caller.

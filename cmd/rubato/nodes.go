@@ -80,6 +80,10 @@ func (g *globals) showNodes(cmd *cobra.Command, nodes []zoneview.Node) error {
 	if downloading {
 		heading += "\tDOWNLOADS"
 	}
+	failing := slices.ContainsFunc(nodes, func(n zoneview.Node) bool { return n.Failing != nil })
+	if failing {
+		heading += "\tAVOIDED BY"
+	}
 	if slices.ContainsFunc(nodes, func(n zoneview.Node) bool { return n.Slower > 0 }) {
 		heading += "\tSLOWER"
 	}
@@ -102,6 +106,9 @@ func (g *globals) showNodes(cmd *cobra.Command, nodes []zoneview.Node) error {
 			if downloading {
 				cells = append(cells, downloads(n))
 			}
+			if failing {
+				cells = append(cells, cmp.Or(n.Failing.String(), "-"))
+			}
 			row(append(cells, console.Slowdown(n.Slower, n.SlowForMs))...)
 		}
 	})
@@ -118,7 +125,9 @@ func downloads(n *zoneview.Node) string {
 }
 
 // isHealthy reports whether a node needs no attention.
-func isHealthy(n zoneview.Node) bool { return nodeState(&n) == zoneview.NodeLive && n.Slower == 0 }
+func isHealthy(n zoneview.Node) bool {
+	return nodeState(&n) == zoneview.NodeLive && n.Slower == 0 && n.Failing == nil
+}
 
 // totals sums up the nodes of a zone in a few lines.
 func totals(w io.Writer, nodes []zoneview.Node) {

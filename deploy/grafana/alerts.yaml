@@ -47,6 +47,13 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "A node of zone {{ $labels.zone }} has stopped sending heartbeats."}
 
+      # Functions try such a node again now and then, so the metric has gaps.
+      - alert: NodeFailsCalls
+        expr: max by (zone, node) (max_over_time(rubato_zone_node_failing_functions[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Calls fail on node {{ $labels.node }} of zone {{ $labels.zone }}, and succeed on others."}
+
       # Needs the metrics at /v1/metrics. Drain a server's node before you switch the server off.
       - alert: ModelServerDown
         expr: max by (zone, server) (rubato_llm_server_up) == 0

@@ -24,6 +24,18 @@ tests:
             exp_annotations: {summary: All schedulers of zone edge are down.}
       - {eval_time: 40m, alertname: CoordinatorLeader}
 
+  # Node "sick" is tried again every third minute. Node "unlucky" is avoided once.
+  - interval: 1m
+    input_series:
+      - {series: 'rubato_zone_node_failing_functions{zone="z", node="sick"}', values: "2 2 stale 2 2 stale 2 2 2"}
+      - {series: 'rubato_zone_node_failing_functions{zone="z", node="unlucky"}', values: "_ 1 stale"}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: NodeFailsCalls
+        exp_alerts:
+          - exp_labels: {zone: z, node: sick, severity: warning}
+            exp_annotations: {summary: "Calls fail on node sick of zone z, and succeed on others."}
+
   # The loop of "core" works for 48 s of each minute, and that of "edge" for 6 s.
   - interval: 1m
     input_series:

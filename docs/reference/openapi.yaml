@@ -4080,6 +4080,9 @@ components:
         policy: {type: string}
         mode: {type: string}
         shadow: {$ref: '#/components/schemas/Shadow'}
+        avoided_nodes: {type: array, items: {type: string}, description: Up to five nodes that its function avoids.}
+        failed_on: {type: array, items: {type: string}, description: Nodes on which its earlier attempts have failed.}
+        any_node: {type: boolean, description: 'It could use those nodes, since it risked a rejection.'}
         guarded: {type: boolean, description: The circuit breaker had stopped delays.}
         share: {type: number, description: Fraction of calls that the policy decides; below 1 in canary mode.}
         now: {type: integer, description: 'Index of the best candidate that was free, or -1.'}
@@ -4332,6 +4335,7 @@ components:
         seen_ms_ago: {type: number}
         slower: {type: number, description: Slowdown relative to equal nodes; 2.7 can mean more. Only for slow nodes.}
         slow_for_ms: {type: number, description: How long the node has been slow.}
+        failing: {$ref: '#/components/schemas/Failing'}
         sandboxes: {type: [array, 'null'], items: {$ref: '#/components/schemas/Sandboxes'}}
         server: {$ref: '#/components/schemas/ModelServer'}
         s3_stores: {type: array, items: {$ref: '#/components/schemas/S3Store'}}
@@ -4358,6 +4362,13 @@ components:
       properties:
         name: {type: string}
         tenants: {type: [array, 'null'], items: {type: string}, description: 'Who may use it; `*` stands for all.'}
+    Failing:
+      type: object
+      description: The functions that fail or hang on a node, succeed on others, and therefore avoid it.
+      required: [count, functions]
+      properties:
+        count: {type: integer}
+        functions: {type: array, items: {type: string}, description: 'The first five, as TENANT/NAME.'}
     ModelServer:
       description: The attached server that a node stands for.
       type: object
@@ -5133,6 +5144,7 @@ components:
         seen_ms_ago: {type: number}
         slower: {type: number, description: Slowdown relative to equal nodes; 2.7 can mean more. Only for slow nodes.}
         slow_for_ms: {type: number, description: How long the node has been slow.}
+        failing: {$ref: '#/components/schemas/Failing'}
         server: {$ref: '#/components/schemas/ModelServer'}
         accelerator: {type: string}
         restrictions: {$ref: '#/components/schemas/Restrictions'}

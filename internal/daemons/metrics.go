@@ -2,6 +2,7 @@ package daemons
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -75,10 +76,24 @@ func (z *Zone) collect(m metrics) {
 			"Age at which results of calls with an idempotency key are evicted; 600 unless the cache is full.",
 			f.Results.Age.Seconds())
 	}
+	m.failingNodes(z.Daemon.FailingNodes())
 	m.schedules(z.Daemon.Ticker.Stats())
 	m.gauge("rubato_zone_secrets_without_key", "Stored secrets whose key this scheduler lacks.",
 		float64(z.secretsReport().WithoutKey()))
 	m.retired()
+}
+
+// maxFailingNodes limits the series of rubato_zone_node_failing_functions.
+const maxFailingNodes = 100
+
+func (m metrics) failingNodes(functions map[string]int) {
+	nodes := slices.Sorted(maps.Keys(functions))
+	for _, node := range nodes[:min(len(nodes), maxFailingNodes)] {
+		with := metrics{m.out, maps.Clone(m.labels)}
+		with.labels["node"] = node
+		with.gauge("rubato_zone_node_failing_functions", "Function versions that fail on a node, and succeed on others.",
+			float64(functions[node]))
+	}
 }
 
 func (m metrics) schedules(n int, ticks map[string]uint64) {

@@ -221,7 +221,7 @@ func (z *Zone) queryNodes(ctx context.Context, r *report.Report, versions []api.
 		r.Nodes = append(r.Nodes, report.Node{
 			Name: n.Name, State: n.State, SeenMs: n.SeenMsAgo, Live: n.Live, Slower: n.Slower, SlowMs: n.SlowForMs,
 			HealthCheck: n.HealthCheck, Server: n.Server, Accelerator: n.Labels.Accelerator, Restrictions: n.Restrictions,
-			GVisor: n.GVisor,
+			GVisor: n.GVisor, Failing: n.Failing,
 		})
 	}
 	r.AddS3(versions, nodes)

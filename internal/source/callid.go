@@ -21,6 +21,7 @@ const priority = 3
 // Describe gives the call of a batch its ID, which it derives from a new ULID, its priority and its affinity key.
 func (b *Batch) Describe(inv *api.Invocation, ulid string, s *api.EventSource) {
 	inv.ID, inv.Priority, inv.Batch = CallID(ulid, s.ID, b.Lane), priority, true
+	inv.Retry = b.repeats
 	if s.Order != api.OrderNone {
 		inv.Affinity = fmt.Sprint(s.ID, "/", b.Lane)
 	}

@@ -59,6 +59,7 @@ func (c *Core) startCalls(now time.Time, out []Action) []Action {
 		b.Lane, b.number, b.Records = i, c.calls, make([]*Record, len(b.entries))
 		for k, e := range b.entries {
 			b.Records[k] = &e.Record
+			b.repeats = b.repeats || e.suspectedAt != 0
 			e.partition.busy++
 			e.partition.called = max(e.partition.called, e.Offset+1)
 		}

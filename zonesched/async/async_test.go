@@ -376,6 +376,23 @@ func TestRetriesSpendTheBudgetAndSurviveAFailover(t *testing.T) {
 	}
 }
 
+func TestSecondRetryNamesTheNodesThatHaveFailed(t *testing.T) {
+	b := newBed(t, 8)
+	b.limit(1, api.AsyncPolicy{Retries: 6})
+	b.accept("t/f", "a")
+	var got []string
+	for _, node := range []string{"a", "a", "b", "c", "d", "e"} {
+		onNode := failure
+		onNode.Timing.Node = node
+		b.respond("a", onNode)
+		b.waitForRun("a")
+		got = append(got, strings.Join(b.runs["a"].Attempt.FailedOn, ""))
+	}
+	if want := ",a,ab,abc,abcd,bcde"; strings.Join(got, ",") != want {
+		t.Errorf("the retries avoid %q, want %s", got, want)
+	}
+}
+
 func TestLostAttemptsAreGivenUp(t *testing.T) {
 	b := newBed(t, 8)
 	for b.accept("t/f", "a"); len(b.stream) > 0; b.respond("a", wire.Response{Code: api.CodeUnavailable}) {

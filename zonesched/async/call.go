@@ -58,6 +58,7 @@ type call struct {
 	retries      int       // attempts that the function has failed
 	failures     int       // consecutive rejections, lost attempts and storage errors
 	lost         int       // attempts that may have run, without a result
+	failedOn     []string  // the last nodes on which the function has failed, up to maxFailedOn; a failover forgets them
 
 	lastDelay time.Duration // the backoff after its last failure, without jitter
 
@@ -313,6 +314,9 @@ func (c *call) nextAttempt(now time.Time) *api.Invocation {
 			inv.Keyed = api.NewKeyed(inv)
 			inv.Keyed.Bytes, inv.Keyed.Digest = first.Bytes, first.Digest
 		}
+	}
+	if c.retries > 1 { // the first retry uses the warm sandbox, since most failures do not depend on the node
+		inv.FailedOn = c.failedOn
 	}
 	if c.budget > 0 {
 		inv.BudgetMs = max((c.budget - c.age(now)).Milliseconds(), 1)

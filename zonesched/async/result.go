@@ -2,6 +2,7 @@ package async
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -24,6 +25,8 @@ const (
 	// maxBlocked limits how long a completed call waits for capacity for its destination. After that it leaves a dead
 	// letter, since a queue that is full of such calls would never drain.
 	maxBlocked = time.Minute
+	// maxFailedOn limits the nodes that a retry avoids.
+	maxFailedOn = 4
 )
 
 // lost reports whether a call may have run without a result. A missed deadline is a result if the call ran, or the zone
@@ -121,6 +124,9 @@ func (q *Queue) store(now time.Time, c *call, a *wire.Response) {
 	c.state, c.save, c.failures = saving, &Action{Kind: ActSave, Response: a}, 0
 	if delay, ok := q.facts(now, c).Retry(a); ok {
 		c.save.Backoff = Backoff{c.retries + 1, now.Add(delay)}
+		if node := a.Timing.Node; node != "" && !slices.Contains(c.failedOn, node) {
+			c.failedOn = slices.Concat(c.failedOn[max(len(c.failedOn)+1-maxFailedOn, 0):], []string{node})
+		}
 	}
 	q.emit(c, *c.save)
 }

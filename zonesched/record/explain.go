@@ -32,6 +32,7 @@ func (d *Decision) Explain() string {
 		d.explainChoice(t)
 	}
 	d.explainOthers(t)
+	d.explainSkipped(t)
 	d.explainHome(t)
 	d.explainRequest(t)
 	d.explainHints(t)
@@ -223,6 +224,19 @@ func (d *Decision) explainRequest(t *text) {
 	default:
 		t.say(d.term("The sandbox on %s holds the affinity key's state, which saves %.0f ms.",
 			"%s has cached the conversation's prompt, which saves %.0f ms."), k.Node, d.KeySavesMs)
+	}
+}
+
+// explainSkipped names the nodes that were no candidates because of failures.
+func (d *Decision) explainSkipped(t *text) {
+	if len(d.Avoided) > 0 {
+		t.say("The function avoids %s, where it has failed much more often than elsewhere.", strings.Join(d.Avoided, ", "))
+	}
+	if len(d.FailedOn) > 0 {
+		t.say("This retry avoids %s, where the call has failed.", strings.Join(d.FailedOn, ", "))
+	}
+	if d.AnyNode {
+		t.say("This call could use any node all the same, since it risked a rejection or its deadline.")
 	}
 }
 

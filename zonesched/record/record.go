@@ -112,6 +112,11 @@ type Decision struct {
 	Policy string    `json:"policy"`
 	Mode   string    `json:"mode"`            // for which calls the policy decides
 	Shadow Shadow    `json:"shadow,omitzero"` // what the policy would have done, if the fallback decided
+	// Avoided are some of the nodes on which its function fails more often than elsewhere. FailedOn are those on which
+	// its earlier attempts have failed. None of them was a candidate, unless AnyNode: the call risked a rejection.
+	Avoided  []string `json:"avoided_nodes,omitempty"`
+	FailedOn []string `json:"failed_on,omitempty"`
+	AnyNode  bool     `json:"any_node,omitempty"`
 	// Guarded: the circuit breaker had stopped waits. A call that was delayed all the same was a probe.
 	Guarded bool `json:"guarded,omitempty"`
 	// Share is the share of calls for which Policy decides in the same way: below 1 in mode canary.

@@ -1,6 +1,7 @@
 package zoned
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -80,6 +82,15 @@ func (q *queries) drain(ctx context.Context, name string, undo bool) (zoneview.N
 	if !n.Live {
 		return n, fmt.Errorf("%w: node %s of zone %s is down, so it accepts no calls", api.ErrInvalid, name,
 			q.cfg.Zone)
+	}
+	if undo {
+		n, err = read(ctx, q.sched, func() zoneview.Node {
+			q.sched.Step(&zonesched.Event{Kind: zonesched.EvAcquit, ID: name})
+			return *cmp.Or(q.sched.view.Node(time.Now(), name), &zoneview.Node{})
+		})
+		if err != nil {
+			return n, err
+		}
 	}
 	var r wire.Reply
 	if err := q.conn.Request(ctx, wire.SubjectNode(q.cfg.Zone, name, "drain"), &wire.Drain{Undo: undo}, &r); err != nil {

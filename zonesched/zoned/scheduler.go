@@ -54,7 +54,8 @@ type scheduler struct {
 	revision func() uint64 // see api.ZoneHealth
 	mailbox  *tasks.Mailbox[message]
 	stats    atomic.Pointer[Stats]
-	drained  atomic.Bool // see api.Digest
+	failing  atomic.Pointer[map[string]int] // see Daemon.FailingNodes
+	drained  atomic.Bool                    // see api.Digest
 	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
 	schedulesChanged chan struct{}
 	sourcesChanged   chan struct{}
@@ -193,6 +194,7 @@ func (s *scheduler) stepDown() {
 	s.trial.loaded = false
 	s.trial.unsaved.Store(nil)
 	s.stats.Store(&Stats{}) // the next leader reports the zone's
+	s.failing.Store(nil)
 	s.applySettings()
 }
 
@@ -211,6 +213,7 @@ func (s *scheduler) tick() {
 	if c := s.view; s.leads() {
 		results := s.sessions.Callers.Core.Retention(time.Now())
 		s.stats.Store(&Stats{c.Counters(), c.Load(), c.Usage(), c.WaitingBreaker(), c.ForestBreaker(), results})
+		s.failing.Store(new(c.FailingNodes()))
 	}
 }
 

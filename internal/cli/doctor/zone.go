@@ -51,6 +51,9 @@ func (c *checker) zone(g *gatewayResponse) {
 		}
 		live++
 		where := c.part("node", r.Zone+"/"+n.Name)
+		if n.Failing != nil {
+			c.remarks(where, n.Failing.Remark(n.Name))
+		}
 		if n.Slower > 0 {
 			c.add(severityNote, where, "runs calls slower than comparable nodes: "+console.Slowdown(n.Slower, n.SlowMs),
 				"Calls prefer faster nodes. Check its machine for other load, a slow disk or thermal throttling.")

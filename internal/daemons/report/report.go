@@ -170,6 +170,7 @@ type Node struct {
 	Live        bool              `json:"live"`
 	Slower      float64           `json:"slower,omitempty"` // only the leader knows it
 	SlowMs      float64           `json:"slow_for_ms,omitempty"`
+	Failing     *zoneview.Failing `json:"failing,omitempty"`
 	HealthCheck *wire.HealthCheck `json:"checkup,omitempty"`
 	// Server is its model server, or nil.
 	Server *api.ModelServer `json:"server,omitempty"`

@@ -105,7 +105,7 @@ function card({name, state, view, nodes}) {
 }
 
 const stateOf = node => node.state === "live" && node.server?.down ? "down" : node.state;
-const unusual = node => stateOf(node) !== "live" || node.slower > 0;
+const unusual = node => stateOf(node) !== "live" || node.slower > 0 || Boolean(node.failing);
 const tones = {live: "good", lost: "bad", down: "bad", quarantined: "bad"};
 const warm = node => (node.sandboxes ?? [])
   .reduce((n, box) => n + (node.server ? Math.min(box.idle + box.busy, 1) : box.idle), 0); // a model has one sandbox
@@ -122,6 +122,7 @@ export function state(node) {
   return [badge(name, tones[name] ?? "warn"), !node.live && ` since ${time(Date.now() - node.seen_ms_ago)}`,
     node.server && [" ", el("a", {href: link("llm")}, "model server")],
     name === "kept" && ` for call ${node.kept_for}`,
+    node.failing && [" ", badge("failing", "bad"), ` ${node.failing.functions.join(", ")}`],
     node.slower > 0 && [" ", badge("slow", "warn"), ` ${node.slower} × execution time, for ${ms(node.slow_for_ms)}`]];
 }
 
