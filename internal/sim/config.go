@@ -246,6 +246,9 @@ func (c *Config) Validate() error {
 			return invalid("change %d at %v: want a time, a function below %d (or -1) and factors of 0 to 10,000",
 				i, ch.At, len(c.Functions))
 		}
+		if !ch.Sickness.isValid() {
+			return invalid("change %d at %v: sick: want shares that add up to at most 1, and no negative number", i, ch.At)
+		}
 	}
 	return nil
 }

@@ -54,6 +54,7 @@ type node struct {
 
 	speed [kernels]float64
 	phase float64 // phase of its drift
+	sick  Sickness
 	cpu   shared
 	link  shared
 	rates [kernels]float64 // rates of cpu since cpu.last
@@ -403,11 +404,14 @@ func (f *fleet) exec(n *node, a *nodeagent.Action) {
 	f.compute(n, fn, call, a.Sandbox, r.serial)
 }
 
+// errorMs is the work of a call that fails on a sick node.
+const errorMs = 1
+
 // compute draws the work of a call, and begins it.
 func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uint64) {
 	l := &f.truths[fn]
 	z, u := noise(f.cfg.Seed, noiseKey(call.ID), call.Attempt)
-	if u < l.hang {
+	if u < l.hang || u >= 1-n.sick.Hang {
 		return // it hangs until it is stopped
 	}
 	run, load := l.timesMs(requestOf(call.Payload), call.InputBytes()+objectOf(call).Bytes+call.PayBytes, z)
@@ -420,7 +424,10 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 		crashes: u < l.hang+l.crash, cpuMs: run / n.speed[l.kernel],
 		resultBytes: f.cfg.Functions[fn].responseBytes(requestOf(call.Payload)),
 	}
-	if objectOf(call).Bytes > 0 {
+	if u >= 1-n.sick.Hang-n.sick.Fail {
+		w.fails, w.left = true, min(w.left, errorMs)
+		w.cpuMs = w.left / n.speed[l.kernel]
+	} else if objectOf(call).Bytes > 0 {
 		f.readS3(n, call, w)
 		return
 	}
@@ -507,6 +514,8 @@ func (f *fleet) executed(n *node, w *work) {
 	}
 	if w.crashes {
 		ev.Outcome, ev.Code, ev.Err, ev.Broken, ev.Result = api.OutcomeCrash, api.CodeFunction, "crashed", true, nil
+	} else if w.fails {
+		ev.Outcome, ev.Code, ev.Err, ev.Result = api.OutcomeFunctionError, api.CodeFunction, "the node is sick", nil
 	}
 	f.step(n, &ev)
 	f.measure(n, w)
@@ -570,6 +579,9 @@ func (f *fleet) change(c *Change) {
 			f.truths[i].perMBMs *= c.PerMB
 		}
 	}
+	if c.Sickness != nil {
+		f.sicken(c.Class, c.Sickness)
+	}
 	if c.Class == "" || c.Speed <= 0 {
 		return
 	}
@@ -580,6 +592,17 @@ func (f *fleet) change(c *Change) {
 				n.speed[k] *= c.Speed
 			}
 			f.hardware.planCPU(n)
+		}
+	}
+}
+
+// sicken applies a sickness to the first nodes of a class.
+func (f *fleet) sicken(class string, s *Sickness) {
+	left := cmp.Or(s.Nodes, len(f.nodes))
+	for i := range f.nodes {
+		if n := &f.nodes[i]; n.group.Core.Class == class && left > 0 {
+			n.sick = *s
+			left--
 		}
 	}
 }

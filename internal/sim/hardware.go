@@ -25,6 +25,7 @@ type work struct {
 	cores   float64 // that it keeps busy; 0: one
 	fn      int32   // index of the function, for executions
 	crashes bool
+	fails   bool   // with an error
 	serial  uint64 // serial number of the run, for executions
 	sandbox uint64
 	key     string  // of the object or the artifact

@@ -57,6 +57,13 @@ func config(t *rapid.T, seed uint64) Config {
 	if seed%2 == 0 { // its downloads are ordered
 		cfg.Functions[1].Spec.ArtifactBytes, cfg.Zones[0].StoreMbps, cfg.Zones[0].Peers = 40e6, 300, seed%4 == 0
 	}
+	if seed%3 == 0 { // calls fail or hang on one node for a while
+		cfg.Zones[0].Nodes[0].Core.Class = "a"
+		cfg.Changes = []Change{
+			{At: time.Second, Function: -1, Class: "a", Sickness: &Sickness{Fail: .6, Hang: .3, Nodes: 1}},
+			{At: 4 * time.Second, Function: -1, Class: "a", Sickness: &Sickness{}},
+		}
+	}
 	if len(cfg.Zones[0].Nodes) > 1 {
 		cfg.Functions[2].Spec.Needs = api.Labels{Tags: []string{"ssd"}}
 	}
