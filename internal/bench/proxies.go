@@ -37,7 +37,7 @@ type ProxiesOptions struct {
 	Progress Progress
 }
 
-// DefaultProxiesOptions returns options for a run of three to four minutes.
+// DefaultProxiesOptions returns options for a run of four to five minutes.
 func DefaultProxiesOptions() ProxiesOptions {
 	return ProxiesOptions{Duration: 33 * time.Second, Seed: 1, Seeds: 1, Rate: 1, Progress: NoProgress}
 }
@@ -48,6 +48,8 @@ type webWorkload struct {
 	speeds      []float64 // the fastest first, which "balance first" needs
 	traffic
 	rivals []proxy
+	// failing makes the first replica respond with 500 to all requests that are measured.
+	failing bool
 }
 
 // Each replica has replicaWorkers workers, and state for replicaCustomers customers. Loading another takes stateLoadMs.
@@ -58,18 +60,21 @@ func webWorkloads() []webWorkload {
 	routes := []trafficRoute{{"/item", 60, 10}, {"/search", 33, 60}, {"/report", 7, 1000}}
 	return []webWorkload{{
 		"routes", "routes of 10, 60 and 1,000 ms at load 0.85", equal,
-		traffic{perS: 160, routes: routes, spread: .3}, []proxy{leastConn, nginxLeastConn, leastConnTuned},
+		traffic{perS: 160, routes: routes, spread: .3}, []proxy{leastConn, nginxLeastConn, leastConnTuned}, false,
 	}, {
 		"unequal", "the same routes on replicas with speeds from 2 to 0.5, at load 0.6", unequal,
-		traffic{perS: 130, routes: routes, spread: .3}, []proxy{leastConn, nginxLeastConn, fastestFirst},
+		traffic{perS: 130, routes: routes, spread: .3}, []proxy{leastConn, nginxLeastConn, fastestFirst}, false,
 	}, {
 		"state", "20 ms, plus 150 ms to load one of 240 customers; 50 fit in a replica", equal,
 		traffic{perS: 150, routes: []trafficRoute{{"/cart", 1, 20}}, spread: .3, customers: 240, skew: .8},
-		[]proxy{leastConn, nginxHash, boundedHash(300)},
+		[]proxy{leastConn, nginxHash, boundedHash(300)}, false,
 	}, {
 		"all", "routes, unequal replicas and customer state together", unequal,
 		traffic{perS: 90, routes: routes, spread: .3, customers: 240, skew: .8},
-		[]proxy{nginxLeastConn, nginxHash, boundedHash(125), boundedHash(200)},
+		[]proxy{nginxLeastConn, nginxHash, boundedHash(125), boundedHash(200)}, false,
+	}, {
+		"failing", "60 ms at load 0.4; one replica fails all requests", equal,
+		traffic{perS: 120, routes: []trafficRoute{{"/search", 1, 60}}, spread: .3}, []proxy{leastConn, passiveChecks}, true,
 	}}
 }
 
@@ -205,6 +210,11 @@ func (t *webTrial) run(ctx context.Context, seed uint64, length time.Duration) (
 	}
 	rng, warmUp := rand.New(rand.NewPCG(seed, 0)), min(length/2, maxWarmUp)
 	arrivals := mirror(rng, t.draw(rng, []*Load{{Function: "app"}}, 0, warmUp+length), len(client.gateways))
+	if t.failing {
+		// If the write fails, no system has a failed request, which the report shows.
+		fault := time.AfterFunc(warmUp, func() { _ = os.WriteFile(t.machineFile(0), []byte("failing"), 0o644) })
+		defer fault.Stop()
+	}
 	before := ReadCPU()
 	calls := client.Replay(ctx, arrivals, func(done int) { t.progress(float64(done) / float64(len(arrivals))) })
 	if ctx.Err() != nil {
@@ -217,6 +227,7 @@ func (t *webTrial) run(ctx context.Context, seed uint64, length time.Duration) (
 func (t *webTrial) startAll(ctx context.Context) ([]string, error) {
 	t.app = standin.Config{
 		Workers: replicaWorkers, Customers: replicaCustomers, LoadMs: stateLoadMs, Speeds: map[string]float64{},
+		MayFail: t.failing,
 	}
 	for i, speed := range t.speeds {
 		if err := os.WriteFile(t.machineFile(i), nil, 0o644); err != nil {

@@ -27,10 +27,13 @@ func (p *proxy) tuned() bool { return *p != leastConn && *p != nginxLeastConn }
 
 // The configurations that most people use, and those that did best in trials with many more.
 var (
-	leastConn       = proxy{"haproxy", "leastconn", "balance leastconn", false}
-	nginxLeastConn  = proxy{"nginx", "least_conn", "least_conn;", false}
-	leastConnTuned  = proxy{"haproxy", "leastconn, priorities", "balance leastconn", true}
-	fastestFirst    = proxy{"haproxy", "first, priorities", "balance first", true}
+	leastConn      = proxy{"haproxy", "leastconn", "balance leastconn", false}
+	nginxLeastConn = proxy{"nginx", "least_conn", "least_conn;", false}
+	leastConnTuned = proxy{"haproxy", "leastconn, priorities", "balance leastconn", true}
+	fastestFirst   = proxy{"haproxy", "first, priorities", "balance first", true}
+	// As with Rubato, three errors in a row take a replica out for 30 s. Its port stays open, so the next check passes.
+	passiveChecks = proxy{"haproxy", "leastconn, passive checks", "balance leastconn\n  default-server check " +
+		"observe layer7 error-limit 3 on-error mark-down downinter 30s rise 1", false}
 	nginxHash       = proxy{"nginx", "hash", "hash $http_x_customer consistent;", false}
 	boundedHashText = "balance hdr(" + standin.CustomerHeader + ")\n  hash-type consistent sdbm avalanche\n" +
 		"  hash-balance-factor %d"

@@ -67,6 +67,8 @@ type Config struct {
 	Speeds map[string]float64
 	// RunFactor multiplies run times alone; 0 means 1.
 	RunFactor float64 `json:",omitempty"`
+	// MayFail makes a web server respond with 500 at once while its machine's file in Speeds is not empty.
+	MayFail bool `json:",omitempty"`
 }
 
 // Encode returns the value for Variable.
@@ -79,6 +81,7 @@ func (c *Config) Encode() string {
 type App struct {
 	cfg     Config
 	speed   float64
+	machine string // its file in Config.Speeds
 	workers chan struct{}
 
 	mu        sync.Mutex
@@ -107,7 +110,8 @@ func Start(config string) (*App, error) {
 	readable := 0
 	for file, speed := range a.cfg.Speeds {
 		if _, err := os.ReadFile(file); err == nil {
-			a.speed, readable = speed, readable+1
+			a.speed, a.machine = speed, file
+			readable++
 		}
 	}
 	if len(a.cfg.Speeds) > 0 && readable != 1 {
@@ -157,6 +161,13 @@ func (a *App) touch(customer string, add bool) bool {
 
 // ServeHTTP serves a request as a web server.
 func (a *App) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if a.cfg.MayFail {
+		info, err := os.Stat(a.machine)
+		if err == nil && info.Size() > 0 {
+			http.Error(w, "this machine has lost its database", http.StatusInternalServerError)
+			return
+		}
+	}
 	if a.serve(r.Header.Get(WorkHeader), r.Header.Get(CustomerHeader)) {
 		w.Header().Set(MissHeader, "1")
 	}

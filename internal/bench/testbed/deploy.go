@@ -15,7 +15,8 @@ import (
 
 const (
 	s3Store, s3Bucket  = "minio", "data"
-	s3Address          = hubAddress + ":9000"
+	s3Port             = "9000"
+	s3Address          = hubAddress + ":" + s3Port
 	s3URL              = "http://" + s3Address
 	s3User, s3Password = "benchmark", "not-a-secret"
 	// functionMB is the memory limit of each function.

@@ -55,8 +55,8 @@ func (w *worker) load(ctx context.Context) ([]outcome, Usage, error) {
 	var running sync.WaitGroup
 	outcomes, began := make([]outcome, len(w.jobs)), time.Now().Add(leadTime)
 	var before *counters
-	if sceneNamed(w.Scene).slowNode {
-		running.Go(func() { w.slowDown(ctx, began) })
+	if sceneNamed(w.Scene).fault != nil {
+		running.Go(func() { w.injectFault(ctx, began) })
 	}
 	for i, j := range w.jobs {
 		arrival := began.Add(fromMs(j.AtMs))
@@ -79,19 +79,6 @@ func (w *worker) load(ctx context.Context) ([]outcome, Usage, error) {
 		return nil, Usage{}, err
 	}
 	return outcomes, after.since(before), nil
-}
-
-// slowDown gives the first node a quarter of its quota, for the middle half of the measurement.
-func (w *worker) slowDown(ctx context.Context, began time.Time) {
-	for _, step := range []struct{ at, factor float64 }{{0.25, 0.25}, {0.75, 1}} {
-		err := bench.Pause(ctx, time.Until(began.Add(fromMs(w.WarmupMs+step.at*w.DurationMs))))
-		if err == nil {
-			err = w.Cgroups.SetQuota(0, step.factor*w.Quotas[0])
-		}
-		if err != nil {
-			w.abort(err)
-		}
-	}
 }
 
 func (w *worker) runJob(ctx context.Context, j job, arrival time.Time) outcome {

@@ -190,7 +190,7 @@ func (o *Options) trial(s *scene, policy string, seed uint64) Trial {
 	} else if len(s.links) > 0 {
 		links = s.links
 	}
-	if s.slowNode {
+	if s.fault != nil {
 		t.Quotas = slices.Repeat([]float64{math.Round(100*stats.Mean(o.Quotas)) / 100}, len(o.Quotas))
 	}
 	if s.nodes > 0 {

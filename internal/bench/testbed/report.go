@@ -74,6 +74,11 @@ func (r *Result) WriteText(w io.Writer) error {
 				x.GeoMeanMs.text(1), x.P99Ms.text(0), x.LatePercent.text(1), x.FailedPercent.text(1), x.Throughput.text(1),
 				x.MovedMBPerJob.text(2), x.ColdStarts.text(0))
 		}
+		if sceneNamed(s.Name).fault != nil {
+			for _, x := range s.Rows {
+				fmt.Fprintf(tw, "  => %s: the node got %s %% of the calls during its fault\n", x.Policy, x.FaultyNodePercent.text(1))
+			}
+		}
 		for _, d := range s.Differences {
 			fmt.Fprintf(tw, "  => %s against %s: mean %s", d.Policy, d.Rival, d.Mean.percent())
 			if t.Burst > 0 {

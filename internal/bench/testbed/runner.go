@@ -21,7 +21,7 @@ import (
 )
 
 // method is part of the names of saved results. Increase it when the cluster's settings or the measurement change.
-const method = 2
+const method = 3
 
 // runner runs trials from the host, and saves their results.
 type runner struct {

@@ -2,6 +2,7 @@ package testbed
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -25,8 +26,8 @@ type scene struct {
 	nodes     int
 	storeMbps float64
 	peers     bool
-	// slowNode gives all nodes the mean quota, and lowers that of the first one for a while: see worker.slowDown.
-	slowNode bool
+	// fault, if set, begins or ends a fault of the first node: see worker.injectFault. All nodes have the mean quota.
+	fault func(w *worker, ctx context.Context, on bool) error
 }
 
 var scenes = []scene{
@@ -40,7 +41,15 @@ var scenes = []scene{
 		name: "input-small", about: "SQL on small shards that are inputs", rate: 50, cacheMiB: 16,
 		draw: func(p *planner) job { return p.onSmallShard(inputFunction) },
 	},
-	{name: "slow-node", about: "logins while a node turns slow", draw: (*planner).login, rate: 10, slowNode: true},
+	{
+		name: "slow-node", about: "logins while a node turns slow", draw: (*planner).login, rate: 10,
+		fault: (*worker).throttle, duration: faultSceneDuration,
+	},
+	{
+		name: "failing-node", about: "queries while a node cannot reach S3", rate: 18, cacheMiB: 16,
+		draw:  func(p *planner) job { return p.onSmallShard(queryFunction) },
+		fault: (*worker).blockS3, duration: faultSceneDuration,
+	},
 	{
 		name: "thumb", about: "thumbnails of new photos", draw: (*planner).thumb, rate: 8,
 		links: []float64{15, 100, 30, 50},

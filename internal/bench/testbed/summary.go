@@ -33,6 +33,8 @@ type Run struct {
 	// ColdStarts is the number of calls that had no warm sandbox.
 	ColdStarts int    `json:"cold_starts"`
 	FirstError string `json:"first_error,omitempty"`
+	// FaultyNodeShare is the result of faultyNodeShare, in a scene with a fault.
+	FaultyNodeShare float64 `json:"faulty_node_share,omitempty"`
 	// Verdict has the results of Trial.Plan.
 	Verdict *api.Trial `json:"verdict,omitempty"`
 	// Kept is the directory with the calls, recording and logs.
@@ -69,6 +71,9 @@ func summarize(t Trial, outcomes []outcome) Run {
 	r.SucceededMeanMs, r.Throughput = stats.Mean(succeeded), 1000*float64(len(succeeded))/spanMs
 	r.GeoMeanMs = stat.GeometricMean(all, nil)
 	r.FloorMs = floorMs(&t, outcomes)
+	if sceneNamed(t.Scene).fault != nil {
+		r.FaultyNodeShare = faultyNodeShare(&t, outcomes)
+	}
 	return r
 }
 
@@ -116,6 +121,8 @@ type Row struct {
 	Throughput    Estimate `json:"throughput"`
 	MovedMBPerJob Estimate `json:"moved_mb_per_job"`
 	ColdStarts    Estimate `json:"cold_starts"`
+	// FaultyNodePercent is Run.FaultyNodeShare.
+	FaultyNodePercent Estimate `json:"faulty_node_percent,omitzero"`
 	// Runs are in the order of their seeds. All rows of a scene begin with the same one.
 	Runs []Run `json:"runs"`
 }
@@ -135,6 +142,8 @@ func newRow(runs ...Run) Row {
 		FailedPercent: over(func(r *Run) float64 { return 100 * float64(r.Failed) / float64(r.Jobs) }),
 		ColdStarts:    over(func(r *Run) float64 { return float64(r.ColdStarts) }),
 		MovedMBPerJob: over(movedMBPerJob),
+
+		FaultyNodePercent: over(func(r *Run) float64 { return 100 * r.FaultyNodeShare }),
 	}
 }
 
