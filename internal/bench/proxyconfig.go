@@ -33,7 +33,7 @@ var (
 	fastestFirst   = proxy{"haproxy", "first, priorities", "balance first", true}
 	// As with Rubato, three errors in a row take a replica out for 30 s. Its port stays open, so the next check passes.
 	passiveChecks = proxy{"haproxy", "leastconn, passive checks", "balance leastconn\n  default-server check " +
-		"observe layer7 error-limit 3 on-error mark-down downinter 30s rise 1", false}
+		"observe layer7 error-limit 3 on-error mark-down fastinter 30s downinter 30s rise 1", false}
 	nginxHash       = proxy{"nginx", "hash", "hash $http_x_customer consistent;", false}
 	boundedHashText = "balance hdr(" + standin.CustomerHeader + ")\n  hash-type consistent sdbm avalanche\n" +
 		"  hash-balance-factor %d"
