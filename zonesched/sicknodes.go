@@ -123,9 +123,16 @@ func (fl *fleet) judge(now time.Time, c *call, a *wire.Response) {
 		f.sick.noteKey(c.affinity)
 		f.succeededOn(n, c.run.at)
 	case c.inv.Retry && !f.sick.countsRetry(c):
-	case a.Code == api.CodeFunction, a.Code == api.CodeOK && !httpstatus.IsRetryLater(a.HTTP, a.Result), c.hung(now, a):
+	case a.Code == api.CodeFunction, a.Code == api.CodeOK && !shedsLoad(a), c.hung(now, a):
 		fl.failedOn(now, f, n, c.failureKey())
 	}
+}
+
+func shedsLoad(a *wire.Response) bool {
+	if a.HTTP != nil {
+		return httpstatus.IsRetryLater(a.HTTP.Status, a.HTTP.Header)
+	}
+	return httpstatus.ResultIsRetryLater(a.Result)
 }
 
 // hung reports whether a call was given up long after it should have completed. Most callers do not wait for the

@@ -7,8 +7,6 @@ import (
 	"encoding/json"
 	"regexp"
 	"strings"
-
-	"github.com/rubato-faas/rubato/api"
 )
 
 // FirstServerError is the lowest HTTP status of a server error.
@@ -27,12 +25,13 @@ func IsServerError(result []byte) bool {
 // statusUnavailable is 503. Cores must not import net/http.
 const statusUnavailable = 503
 
-// IsRetryLater reports whether a response is a 503 with Retry-After. With that, a healthy server sheds load. head is
-// nil for the result of a handler.
-func IsRetryLater(head *api.HTTPResponse, result []byte) bool {
-	if head != nil {
-		return head.Status == statusUnavailable && hasRetryAfter(head.Header)
-	}
+// IsRetryLater reports whether a response is a 503 with Retry-After. With that, a healthy server sheds load.
+func IsRetryLater(status int, header map[string][]string) bool {
+	return status == statusUnavailable && hasRetryAfter(header)
+}
+
+// ResultIsRetryLater is IsRetryLater for the result of a handler.
+func ResultIsRetryLater(result []byte) bool {
 	if !IsServerError(result) || !bytes.Contains(result[:min(len(result), headBytes+2)], []byte("503")) {
 		return false
 	}

@@ -7,12 +7,10 @@ import (
 
 // statusClass returns nodeagent.Event.Status.
 func statusClass(ev *nodeagent.Event) nodeagent.StatusClass {
-	switch {
-	case ev.HTTP == nil && !httpstatus.IsServerError(ev.Result):
+	switch h := ev.HTTP; {
+	case h == nil && !httpstatus.IsServerError(ev.Result), h != nil && h.Status < httpstatus.FirstServerError:
 		return nodeagent.StatusHealthy
-	case ev.HTTP != nil && ev.HTTP.Status < httpstatus.FirstServerError:
-		return nodeagent.StatusHealthy
-	case httpstatus.IsRetryLater(ev.HTTP, ev.Result):
+	case h == nil && httpstatus.ResultIsRetryLater(ev.Result), h != nil && httpstatus.IsRetryLater(h.Status, h.Header):
 		return nodeagent.StatusRetryLater
 	}
 	return nodeagent.StatusServerError
