@@ -31,9 +31,10 @@ var (
 	nginxLeastConn = proxy{"nginx", "least_conn", "least_conn;", false}
 	leastConnTuned = proxy{"haproxy", "leastconn, priorities", "balance leastconn", true}
 	fastestFirst   = proxy{"haproxy", "first, priorities", "balance first", true}
-	// As with Rubato, three errors in a row take a replica out for 30 s. Its port stays open, so the next check passes.
+	// As with Rubato, three errors in a row take a replica out. Its port stays open, so the next check, after up to 30 s,
+	// puts it back.
 	passiveChecks = proxy{"haproxy", "leastconn, passive checks", "balance leastconn\n  default-server check " +
-		"observe layer7 error-limit 3 on-error mark-down fastinter 30s downinter 30s rise 1", false}
+		"observe layer7 error-limit 3 on-error mark-down inter 30s rise 1", false}
 	nginxHash       = proxy{"nginx", "hash", "hash $http_x_customer consistent;", false}
 	boundedHashText = "balance hdr(" + standin.CustomerHeader + ")\n  hash-type consistent sdbm avalanche\n" +
 		"  hash-balance-factor %d"
