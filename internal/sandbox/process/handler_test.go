@@ -236,6 +236,7 @@ func TestHandlersThatAreMissing(t *testing.T) {
 		"oldest.py":        "import wrap",
 		"wrap/__init__.py": "try:\n  import core\nexcept ImportError as e:\n  raise ImportError('read our manual') from e",
 		"name.py":          "from json import nosuch",
+		"later.py":         "async def f(event, context): pass",
 	}
 	node := map[string]string{"app.js": "require('nosuch')", "bad.js": "function (", "ok.js": "exports.x = 1;",
 		"new.mjs": "import 'nosuch';", "raises.js": "x();"}
@@ -245,6 +246,7 @@ func TestHandlersThatAreMissing(t *testing.T) {
 		{"python3", "old.f", "_core.cpython-27-x.so does not fit this node"},
 		{"python3", "older.f", "_near.cp27-win_amd64.pyd does not fit this node"},
 		{"python3", "oldest.f", "_core.cpython-27-x.so does not fit this node"},
+		{"python3", "later.f", "HandlerNotFound: f is an async def"},
 		{"python3", "name.f", "ImportModuleError: name.py cannot import what it needs: cannot import name 'nosuch'"},
 		{"python3", "bad.f", "Runtime.UserCodeSyntaxError: "}, {"python3", "ok.handler", "no function handler"},
 		{"python3", "ok.x", "no function x"}, {"python3", "raises.f", "ZeroDivisionError"},

@@ -200,6 +200,10 @@ def load(name: str) -> "Callable[[object, Context], object]":
     if not callable(handler):
         raise Failure("Runtime.HandlerNotFound",
                       f"{file}.py has no function {function}, which the handler {name} needs")
+    if getattr(getattr(handler, "__code__", None), "co_flags", 0) & 0x80:  # CO_COROUTINE; inspect is slow to import
+        raise Failure("Runtime.HandlerNotFound",
+                      f"{function} is an async def, but a handler is called without an event loop. Call it with "
+                      "asyncio.run from a plain def, or deploy an ASGI application such as FastAPI")
     return handler
 
 
