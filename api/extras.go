@@ -49,6 +49,9 @@ type Extras struct {
 	NoSketch bool `msgpack:"nsk,omitempty" json:"no_sketch,omitempty"`
 	// SingleServer sends all calls of a web server to one process, for state in its memory. Sites has one zone then.
 	SingleServer bool `msgpack:"one,omitempty" json:"single_server,omitempty"`
+	// Batching says that a web server computes concurrent requests together. With usage-based accounting, it then gets
+	// up to its concurrency, whatever one call uses.
+	Batching bool `msgpack:"bat,omitempty" json:"batching,omitempty"`
 	// PathPrefix makes /function/NAME a part of the path that a WSGI or ASGI application sees, so that its links work
 	// there. An access check that compares that path with "/admin" then lets /function/NAME/admin pass.
 	PathPrefix bool `msgpack:"pfx,omitempty" json:"path_prefix,omitempty"`
@@ -247,6 +250,7 @@ func (e *Extras) validate(rt Runtime) error {
 	}
 	v.Require(!e.SingleServer || e.Web != nil, "single server: only for web servers")
 	v.Require(!e.SingleServer || len(e.Sites) == 1, "single server in %d zones: want one zone", len(e.Sites))
+	v.Require(!e.Batching || e.Web != nil, "batching: only for web servers")
 	v.Add(e.AffinityFrom.Validate())
 	e.validateCalls(&v, rt)
 	e.validateRoutes(&v)

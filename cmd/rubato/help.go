@@ -64,7 +64,7 @@ type flagGroup struct{ title, names string }
 // flagGroups are by the command's path. Flags that they omit follow them.
 var flagGroups = map[string][]flagGroup{"rubato deploy": {
 	{"Common flags", "build install env env-file secret memory run-timeout public image example"},
-	{"How the code starts", "runtime handler web command port layer arch concurrency single-server"},
+	{"How the code starts", "runtime handler web command port layer arch concurrency single-server batching"},
 	{"Builds", "build-command build-output build-external build-format legacy-bundle install-scripts " +
 		"interpreter-version"},
 	{"Function URL", "route event-format event-header cors-origin cors-credentials caller-header path-prefix"},

@@ -76,7 +76,7 @@ func TestRedeployKeepsEverySetting(t *testing.T) {
 		{"python", "--handler=app.other --concurrency=4 --layer=" + filepath.Join(dir, "web")},
 		{"handlers", "--runtime=nodejs"},
 		{"ol", "--env=MODE=named"},
-		{"script", "--web --port=3000 --single-server --path-prefix " + arch},
+		{"script", "--web --port=3000 --single-server --batching --path-prefix " + arch},
 		{"script", "--max-running=3 --retries=2 --retry-delay=5s --max-age=1h --on-success=f0 --on-failure=f1"},
 		{"script", "--secret=KEY=named-key --s3=minio --no-prewarm --no-replace --event-header=* --calls=f0"},
 		{"module.wasm", arch},

@@ -3077,6 +3077,7 @@ components:
           type: array
           items: {type: string}
           description: Header names as events of format 1.0 spell them. `*` puts all others in lower case.
+        batching: {type: boolean, description: The web server gets up to its concurrency however much one call computes.}
         no_replace: {type: boolean, description: Do not replace a sandbox after ten failed calls in a row.}
         no_prewarm: {type: boolean, description: Do not start sandboxes ahead of predicted or scheduled calls.}
         no_sketch: {type: boolean, description: Do not predict run times from routes and arguments.}

@@ -99,6 +99,11 @@ var Versioned = []*Setting{
 		Help: "route all calls to one web server process in one zone, for in-memory state such as sessions",
 	},
 	{
+		Key: "batching", Field: "Batching", Log: 9, Fits: webServers, Label: "Batching", On: "on",
+		Help: "the web server computes concurrent requests together, so send it up to --concurrency calls before " +
+			"another one starts, even if one call uses a whole core",
+	},
+	{
 		Key: "path-prefix", Field: "PathPrefix", Log: 5, Label: "Path prefix", On: "visible to the application",
 		Help: "show a WSGI or ASGI application the prefix /function/NAME, so that its links work there; an access " +
 			`check that compares the request's whole path with "/admin" then lets /function/NAME/admin pass`,

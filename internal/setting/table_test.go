@@ -37,7 +37,7 @@ func TestLogVersionsOfReleasedSettings(t *testing.T) {
 		`{"model": "a"}`: 4, `{"s3": "a"}`: 4, `{"secrets": {"A": "a"}}`: 4, `{"app": "a"}`: 4,
 		`{"single_server": true}`: 4,
 		`{"path_prefix": true}`:   5, `{"no_prewarm": true}`: 5, `{"calls": ["a"], "app": "a"}`: 5,
-		`{"no_replace": true}`: 7,
+		`{"no_replace": true}`: 7, `{"batching": true}`: 9,
 	} {
 		var f api.Function
 		if err := json.Unmarshal([]byte(text), &f); err != nil {

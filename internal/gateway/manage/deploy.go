@@ -227,10 +227,26 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 		out.Warnings = append(out.Warnings, "it was not checked whether a node can run the function: no reply in time from "+
 			strings.Join(silent, ", "))
 	}
+	out.Warnings = append(out.Warnings, concurrencyNotice(&before, &f)...)
 	if !exists {
 		out.Warnings = append(out.Warnings, s.edgeNotice(r.Context(), &f)...)
 	}
 	return out, nil
+}
+
+// concurrencyNotice says when a concurrency may not do what its owner expects. It does so once, when that is set.
+func concurrencyNotice(before, f *api.Function) []string {
+	losesKeys := func(f *api.Function) bool { return f.Forks() && f.AffinityFrom != "" }
+	isLimited := func(f *api.Function) bool { return f.Web != nil && f.Concurrency > 1 && !f.Batching && !f.SingleServer }
+	switch {
+	case losesKeys(f) && !losesKeys(before):
+		return []string{"with --concurrency, any of a Python handler's forked workers takes a call, so each of them " +
+			"loads the state of an affinity key. To share that state, deploy a web server instead"}
+	case isLimited(f) && f.Concurrency != before.Concurrency:
+		return []string{"a server gets fewer calls than --concurrency if they would use more than one core together. " +
+			"If it batches its requests, deploy it with --batching"}
+	}
+	return nil
 }
 
 // edgeNotice tells the owner of a new function that the calls of edge sites may run elsewhere. Nothing else can know

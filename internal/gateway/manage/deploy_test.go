@@ -251,3 +251,25 @@ func TestNeedsAndWarmSandboxes(t *testing.T) {
 	d.want(d.do("POST", "/v1/functions/g/prewarm", "", `{"count":99999}`), 400, "want 1-8")
 	d.want(d.do("POST", "/v1/functions/none/prewarm", "", `{}`), 404, "none")
 }
+
+func TestConcurrencyNoticeComesOnce(t *testing.T) {
+	for want, extras := range map[string]api.Extras{
+		"--batching":     {Web: &api.Web{}, Concurrency: 32},
+		"forked workers": {Interpreter: "python3", Concurrency: 4, AffinityFrom: "json:key"},
+	} {
+		f := &api.Function{Extras: extras}
+		if got := concurrencyNotice(&api.Function{}, f); len(got) != 1 || !strings.Contains(got[0], want) {
+			t.Errorf("%+v: %q", extras, got)
+		}
+		if got := concurrencyNotice(f, f); got != nil {
+			t.Errorf("at the next deployment: %q", got)
+		}
+	}
+	for _, extras := range []api.Extras{
+		{Web: &api.Web{}}, {Web: &api.Web{}, Concurrency: 32, Batching: true}, {Interpreter: "python3", Concurrency: 4},
+	} {
+		if got := concurrencyNotice(&api.Function{}, &api.Function{Extras: extras}); got != nil {
+			t.Errorf("%+v: %q", extras, got)
+		}
+	}
+}
