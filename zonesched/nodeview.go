@@ -111,9 +111,14 @@ func (in *Inspector) nodeView(now time.Time, n *node) zoneview.Node {
 		if stamped && s.h.fn == nil && s.idle+s.busy == 0 { // of earlier values of its secrets
 			continue
 		}
+		idle := s.idle / places
+		busy := api.ShareOf(s.idle+s.busy, places) - idle
+		if s.servers > 0 && s.h.fn != nil && n.spec.server == nil { // a server that computes offers fewer places
+			busy = api.ShareOf(s.busy, n.spec.places(s.h.fn))
+			idle = max(s.servers-busy, 0)
+		}
 		v.Sandboxes = append(v.Sandboxes, wire.SandboxReport{
-			Function: key, State: s.state, Idle: s.idle / places, MemoryMB: places * s.memMB,
-			Busy: api.ShareOf(s.idle+s.busy, places) - s.idle/places,
+			Function: key, State: s.state, Idle: idle, Busy: busy, MemoryMB: places * s.memMB,
 		})
 	}
 	return v

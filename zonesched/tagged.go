@@ -95,6 +95,7 @@ func (fl *fleet) assign(now time.Time, c *call, n *node, r *running) uint32 {
 	}
 	last := fl.affine.of(c.affinity)
 	free, _ := n.sandboxesFor(c, s, &last)
+	c.peers = c.runningHits(n, free.box)
 	r.tagged, r.key, r.rank = free.box, c.affinity, free.rank
 	for _, o := range n.running { // a call beside the one that loads its key's state is no hit
 		if o.tagged == r.tagged && o.tagged != nil && o.key == r.key && o.rank > c.key.holds {

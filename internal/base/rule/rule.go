@@ -58,6 +58,7 @@ const (
 	EvictCost    Rule = "evict-cost"
 	EvictObjects Rule = "evict-objects"
 	KeyPush      Rule = "key-push"
+	SameKey      Rule = "same-key"
 	Fragments    Rule = "fragments"
 	SharedLink   Rule = "shared-link"
 	SharedCores  Rule = "shared-cores"
@@ -73,7 +74,7 @@ func All() []Rule {
 		EvictWhenIdle, Explore, FilledCores, CachedInput, RareCall,
 		ResponseRatio, SharedCold, Credit, Urgency, FullZone, WarmAsGood, Due, DueFairShare, DueEviction, ClearNode,
 		PaidPrewarm, PrewarmWhenIdle, PrewarmForData, FillsMemory, CPUBound, FasterNode, KeyGrowth, KeyCopy,
-		Reservations, ShortTurns, PendingStart, EvictCost, EvictObjects, KeyPush, Fragments, SharedLink, SharedCores,
-		QueuedCores, IdleCores, SharedRuns,
+		Reservations, ShortTurns, PendingStart, EvictCost, EvictObjects, KeyPush, SameKey, Fragments, SharedLink,
+		SharedCores, QueuedCores, IdleCores, SharedRuns,
 	}
 }

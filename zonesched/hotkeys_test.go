@@ -1,0 +1,68 @@
+package zonesched
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/nodeagent"
+)
+
+func server(concurrency int) func(*api.Function) {
+	return func(f *api.Function) { f.Concurrency = concurrency }
+}
+
+// measure lets the node report that its first sandbox holds most of its memory, and that a call uses this share.
+func (w *wired) measure(node string, share int) {
+	w.toNode(node, nodeagent.Event{Kind: nodeagent.EvMeasured, Sandbox: 1, HeldMB: 1, PeakMB: 90, Share: share})
+}
+
+func TestHotKeySpreadsOnlyIfItsHitsSlowEachOtherDown(t *testing.T) {
+	for perPeerMs, wantStarts := range map[float64]int{0: 1, 10: 2} {
+		w := newWired(t, 2, 1, server(200))
+		w.call("k")
+		hits := &w.z.fleet.fns["t/f"].hits
+		*hits = hitTimes{}
+		hits.add(0, 10)
+		hits.add(2, 10+2*perPeerMs)
+		for i := range 150 { // together, they take longer than a start and a load
+			w.begin(fmt.Sprint("hit", i), "k")
+		}
+		if w.starts != wantStarts {
+			t.Errorf("if each hit adds %v ms: %d servers, want %d", perPeerMs, w.starts, wantStarts)
+		}
+	}
+}
+
+func TestFurtherCallInABusyServerEvictsNothing(t *testing.T) {
+	busy := sandboxes{servers: 1, busy: 1, heldMB: 3}
+	idle := sandboxes{servers: 1, heldMB: 3}
+	handler := sandboxes{busy: 1, heldMB: 3}
+	if busy.growsMB(5) != 0 || idle.growsMB(5) != 2 || handler.growsMB(5) != 2 {
+		t.Errorf("they grow by %d, %d and %d MB", busy.growsMB(5), idle.growsMB(5), handler.growsMB(5))
+	}
+}
+
+func TestBatchingServerGetsItsConcurrency(t *testing.T) {
+	for _, batching := range []bool{false, true} {
+		w := newWired(t, 1, 8, func(f *api.Function) {
+			server(4)(f)
+			f.Batching = batching
+		})
+		w.call("")
+		w.measure("n0", api.WholeSlot)
+		w.call("")
+		if r := w.view().Node(w.now, "n0").Sandboxes[0]; r.Idle != 1 || r.Busy != 0 {
+			t.Errorf("an idle server is shown as %d warm, %d busy", r.Idle, r.Busy)
+		}
+		inFirst := 0
+		for i := range 4 {
+			if w.begin(fmt.Sprint("c", i), "") == "n0/1" {
+				inFirst++
+			}
+		}
+		if (inFirst == 4) != batching {
+			t.Errorf("batching %v: the server has got %d of 4 calls", batching, inFirst)
+		}
+	}
+}
