@@ -145,7 +145,6 @@ type zoneColumn struct {
 
 func optionalColumns() []zoneColumn {
 	return []zoneColumn{
-		{"LEADER", func(d *api.Digest) string { return d.Leader }},
 		{"LINK kB/s", func(d *api.Digest) string {
 			if d.Link == nil {
 				return ""
@@ -180,6 +179,7 @@ func optionalColumns() []zoneColumn {
 			}
 			return fmt.Sprint(d.Health.Problems)
 		}},
+		{"LEADER", func(d *api.Digest) string { return d.Leader }},
 	}
 }
 
