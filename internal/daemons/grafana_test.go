@@ -132,7 +132,7 @@ func deployWithS3(ctx context.Context, t *testing.T, url string) {
 func scraped(ctx context.Context, t *testing.T) string {
 	t.Helper()
 	o := daemons.DefaultOptions(t.TempDir(), slog.New(slog.DiscardHandler))
-	o.Zones, o.Nodes, o.Schedulers, o.Zone.Gateway.Auth = o.Zones[:1], 1, 1, "off"
+	o.Zones, o.Nodes, o.Schedulers, o.Zone.Gateway.Auth = o.Zones[:1], 2, 1, "off"
 	server := servertest.Ollama(t, servertest.Model{Name: "m"}) // its model is also a function
 	o.Attach, o.Zone.Models.Callers = []daemons.Attachment{{URL: server.URL, MemoryMB: 1024}}, []string{"*"}
 	cl := startCluster(ctx, t, o)
@@ -141,6 +141,10 @@ func scraped(ctx context.Context, t *testing.T) string {
 	chat.want(servertest.Word, chatPath, chatBody("m", "hi", false))
 	chat.untilHas("/v1/llm", "output_tokens", true)
 	deployWithS3(ctx, t, cl.GatewayURL("edge"))
+	c, err := client.New(cl.GatewayURLs())
+	must(t, err)
+	breakNode(ctx, t, c)
+	polltest.Until(t, "the metrics have the failing node", func() bool { return len(cl.Zones[0].Daemon.FailingNodes()) > 0 })
 	polltest.Until(t, "the coordinator has a digest", func() bool {
 		zones := cl.Globals[0].Daemon.Zones(ctx)
 		return len(zones) > 0 && zones[0].HasDigest
