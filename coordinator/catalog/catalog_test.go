@@ -221,7 +221,7 @@ func TestUnreadableCommandChangesNothing(t *testing.T) {
 // not known is one too: a replica that skipped it would become another catalog.
 func TestVersions(t *testing.T) {
 	newest := function("t", "f")
-	newest.Web, newest.Batching = &api.Web{}, true
+	newest.Runtime, newest.Web, newest.Batching = api.RuntimeProcess, &api.Web{}, true
 	command, err := EncodeCommand(Command{Kind: PutFunction, Function: newest, EagerIfNew: true})
 	if err != nil {
 		t.Fatal(err)

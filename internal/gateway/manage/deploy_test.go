@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // program is the header of one for a machine.
