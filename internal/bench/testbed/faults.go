@@ -2,6 +2,7 @@ package testbed
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,10 @@ const (
 	faultSceneDuration    = 80 * time.Second
 	faultFrom, faultUntil = 0.125, 0.875
 )
+
+func hasFault(name string) bool {
+	return slices.ContainsFunc(scenes, func(s scene) bool { return s.name == name && s.fault != nil })
+}
 
 // faultMs returns when the fault begins and ends, after the start of the load.
 func (t *Trial) faultMs() (from, until float64) {

@@ -55,7 +55,7 @@ func (w *worker) load(ctx context.Context) ([]outcome, Usage, error) {
 	var running sync.WaitGroup
 	outcomes, began := make([]outcome, len(w.jobs)), time.Now().Add(leadTime)
 	var before *counters
-	if sceneNamed(w.Scene).fault != nil {
+	if hasFault(w.Scene) {
 		running.Go(func() { w.injectFault(ctx, began) })
 	}
 	for i, j := range w.jobs {

@@ -74,7 +74,7 @@ func (r *Result) WriteText(w io.Writer) error {
 				x.GeoMeanMs.text(1), x.P99Ms.text(0), x.LatePercent.text(1), x.FailedPercent.text(1), x.Throughput.text(1),
 				x.MovedMBPerJob.text(2), x.ColdStarts.text(0))
 		}
-		if sceneNamed(s.Name).fault != nil {
+		if hasFault(s.Name) {
 			for _, x := range s.Rows {
 				fmt.Fprintf(tw, "  => %s: the node got %s %% of the calls during its fault\n", x.Policy, x.FaultyNodePercent.text(1))
 			}

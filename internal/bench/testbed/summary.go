@@ -71,7 +71,7 @@ func summarize(t Trial, outcomes []outcome) Run {
 	r.SucceededMeanMs, r.Throughput = stats.Mean(succeeded), 1000*float64(len(succeeded))/spanMs
 	r.GeoMeanMs = stat.GeometricMean(all, nil)
 	r.FloorMs = floorMs(&t, outcomes)
-	if sceneNamed(t.Scene).fault != nil {
+	if hasFault(t.Scene) {
 		r.FaultyNodeShare = faultyNodeShare(&t, outcomes)
 	}
 	return r
