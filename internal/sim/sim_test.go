@@ -178,6 +178,7 @@ func TestCalmWorldSucceeds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := config(t, rapid.Uint64().Draw(t, "seed"))
 		cfg.Loss, cfg.Zones[0].Core.MaxWaiting = 0, 1000
+		cfg.Changes = nil
 		for i := range cfg.Functions {
 			cfg.Functions[i].Crash, cfg.Functions[i].Hang = 0, 0
 			cfg.Functions[i].Spec.Timeout = time.Minute
