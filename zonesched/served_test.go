@@ -80,7 +80,8 @@ func TestEvictedResponseLeavesItsCallInDoubt(t *testing.T) {
 	}
 	first, last := ids[0], ids[len(ids)-1]
 	held := b.z.HeldFor(b.now, "edge", api.Epoch{})
-	if !slices.Contains(held, zoneview.HeldCall{ID: first, Ended: true}) || !slices.Contains(held, zoneview.HeldCall{ID: last}) {
+	if !slices.Contains(held, zoneview.HeldCall{ID: first, Ended: true}) ||
+		!slices.Contains(held, zoneview.HeldCall{ID: last}) {
 		t.Errorf("the zone says that it has %+v", held)
 	}
 	b.sendAgain("edge", first)

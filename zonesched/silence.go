@@ -7,8 +7,8 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// A node that sends no reports may have failed, or only its NATS server has. In the second case all nodes of that server
-// fall silent together, and return through the other servers. In a large cluster that takes longer than
+// A node that sends no reports may have failed, or only its NATS server has. In the second case all nodes of that
+// server fall silent together, and return through the other servers. In a large cluster that takes longer than
 // Config.NodeTimeout, since each handshake costs those servers CPU time. To declare such nodes lost would fail their
 // calls, or run them twice. So silence has three stages:
 //

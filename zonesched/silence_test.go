@@ -154,7 +154,8 @@ func TestNewLeaderWaitsForSilentWitnessesOnlyUntilItsDeadline(t *testing.T) {
 		t.Error("it has given up early")
 	}
 	o.until(2 * o.z.cfg.NodeTimeout)
-	if !o.view().KnowsRunning(o.now) || slices.ContainsFunc(o.z.fleet.nodes, func(n *node) bool { return n.health.silent }) {
+	if !o.view().KnowsRunning(o.now) ||
+		slices.ContainsFunc(o.z.fleet.nodes, func(n *node) bool { return n.health.silent }) {
 		t.Error("it still waits")
 	}
 }

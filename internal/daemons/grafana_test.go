@@ -144,7 +144,9 @@ func scraped(ctx context.Context, t *testing.T) string {
 	c, err := client.New(cl.GatewayURLs())
 	must(t, err)
 	breakNode(ctx, t, c)
-	polltest.Until(t, "the metrics have the failing node", func() bool { return len(cl.Zones[0].Daemon.FailingNodes()) > 0 })
+	polltest.Until(t, "the metrics have the failing node", func() bool {
+		return len(cl.Zones[0].Daemon.FailingNodes()) > 0
+	})
 	polltest.Until(t, "the coordinator has a digest", func() bool {
 		zones := cl.Globals[0].Daemon.Zones(ctx)
 		return len(zones) > 0 && zones[0].HasDigest

@@ -85,7 +85,9 @@ const retransmissionTTL = time.Minute
 
 // isSuperseded reports whether a dispatch of the current epoch arrives after its own retransmission.
 func (n *Node) isSuperseded(m *wire.Run) bool {
-	return slices.ContainsFunc(n.retransmissions, func(r retransmission) bool { return r.id == m.Call.ID && m.Seq < r.seq })
+	return slices.ContainsFunc(n.retransmissions, func(r retransmission) bool {
+		return r.id == m.Call.ID && m.Seq < r.seq
+	})
 }
 
 func (n *Node) noteRetransmission(now time.Time, m *wire.Run) {

@@ -232,7 +232,9 @@ func checkOnlyTheirCallsFailed(t *testing.T, l *load) {
 		if c.err == nil {
 			continue
 		}
-		own := slices.DeleteFunc(slices.Clone(runs), func(r run) bool { return strings.TrimSuffix(r.key, "/caller") != c.key })
+		own := slices.DeleteFunc(slices.Clone(runs), func(r run) bool {
+			return strings.TrimSuffix(r.key, "/caller") != c.key
+		})
 		if !slices.ContainsFunc(l.events, func(e event) bool { return c.usedMachineOf(&e, own) }) {
 			t.Errorf("%s %s call %s at %s failed: %v; %s", c.kind, c.variant, c.key, c.gateway, c.err,
 				timeline(c, own, l.events))

@@ -128,8 +128,8 @@ func (c *cluster) init(args ...string) error {
 	return nil
 }
 
-// startZone starts the machines ZONE-1, ZONE-2 and so on, which have schedulers. It returns the configuration that trusts
-// them.
+// startZone starts the machines ZONE-1, ZONE-2 and so on, which have schedulers. It returns the configuration
+// that trusts them.
 func (c *cluster) startZone(zone string, addresses ...string) (*tls.Config, error) {
 	ca, err := os.ReadFile(c.admin("ca.pem"))
 	if err != nil {

@@ -65,7 +65,9 @@ func (q *queries) serveNested(m *wire.NestedRequest, replyTo string, earlier *ha
 		return
 	}
 	if q.tasks.Ctx.Err() != nil {
-		a = &wire.NestedResponse{Code: api.CodeUnavailable, Message: "the scheduler stopped: the call may or may not have run"}
+		a = &wire.NestedResponse{
+			Code: api.CodeUnavailable, Message: "the scheduler stopped: the call may or may not have run",
+		}
 	}
 	q.nestedSeen.end(m, epoch, a)
 	q.conn.Send(replyTo, a)

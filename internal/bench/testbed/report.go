@@ -76,7 +76,8 @@ func (r *Result) WriteText(w io.Writer) error {
 		}
 		if hasFault(s.Name) {
 			for _, x := range s.Rows {
-				fmt.Fprintf(tw, "  => %s: the node got %s %% of the calls during its fault\n", x.Policy, x.FaultyNodePercent.text(1))
+				fmt.Fprintf(tw, "  => %s: the node got %s %% of the calls during its fault\n", x.Policy,
+					x.FaultyNodePercent.text(1))
 			}
 		}
 		for _, d := range s.Differences {

@@ -197,13 +197,15 @@ func (c *comparison) remarks() (all []wire.Remark) {
 		"It then copies the stream from the other servers."
 	for _, stream := range c.lacking {
 		all = append(all, wire.Remark{
-			Urgent: true, Problem: "lacks messages of stream " + stream + " that another replica has", Fix: "Stop it, " + replace,
+			Urgent: true, Problem: "lacks messages of stream " + stream + " that another replica has",
+			Fix: "Stop it, " + replace,
 		})
 	}
 	for _, stream := range c.surplus {
 		all = append(all, wire.Remark{
 			Advice: true, Problem: "has messages of stream " + stream + " that the other replicas lack",
-			Fix: "It has probably missed a deletion during a restart. Unless the others' disks were damaged, stop it, " + replace,
+			Fix: "It has probably missed a deletion during a restart. Unless the others' disks were damaged, " +
+				"stop it, " + replace,
 		})
 	}
 	return all
