@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"net/http"
+	"net/url"
 )
 
 // Rollout says where a change of a function is in effect.
@@ -31,8 +32,14 @@ func (c *Client) SetPrivate(ctx context.Context, name string, private bool) (out
 
 // SetEagerForwarding changes api.Controls.EagerForwarding of a function.
 func (c *Client) SetEagerForwarding(ctx context.Context, name string, eager bool) error {
-	r := request{method: http.MethodDelete, path: functionPath(name, "/eager-forwarding"), idempotent: true}
-	if eager {
+	return c.SetMark(ctx, name, "eager-forwarding", eager)
+}
+
+// SetMark turns on or off one of the api.Controls that new functions get. mark is the name of its flag, such as
+// "finish-abandoned".
+func (c *Client) SetMark(ctx context.Context, name, mark string, on bool) error {
+	r := request{method: http.MethodDelete, path: functionPath(name, "/"+url.PathEscape(mark)), idempotent: true}
+	if on {
 		r.method = http.MethodPut
 	}
 	return c.json(ctx, r, nil)

@@ -30,7 +30,8 @@ const (
 // atEdge reports whether this file's rules decide a call. Its function must have api.Controls.EagerForwarding. An
 // affinity key moves as a whole, and a model needs seconds to load, so neither follows other functions.
 func (pe *peers) atEdge(c *call) bool {
-	return pe.cfg.Tier == api.TierEdge && c.fn.eager && pe.forwardsForSpeed(c) && c.affinity == 0 && c.fn.model == "" &&
+	eager := c.fn.marks.EagerForwarding
+	return pe.cfg.Tier == api.TierEdge && eager && pe.forwardsForSpeed(c) && c.affinity == 0 && c.fn.model == "" &&
 		pe.pricer.policies.predicts(c)
 }
 

@@ -31,7 +31,7 @@ const (
 	EvWake
 	// EvTick: comes once every TickInterval.
 	EvTick
-	// EvCancel: the caller has gone or cancels the call. ID, Reason.
+	// EvCancel: the caller cancels the call or, with Left, the last caller has gone. ID, Reason.
 	EvCancel
 	// EvForwardDone: another zone has completed or rejected a forwarded call. ID, Response.
 	EvForwardDone
@@ -40,7 +40,7 @@ const (
 	// EvFunctions: functions were deployed or deleted. Functions has the newest versions, and Published all published
 	// versions of the same functions. Deleted has ids of functions, and keys of versions that are not published any more.
 	// MaxRunning has the concurrency limits of those Functions that have one, by id, Restarts their restarts, and
-	// Eager their api.Controls.EagerForwarding.
+	// Marks the controls that new functions get. Eager is the older way to turn on api.Controls.EagerForwarding.
 	EvFunctions
 	// EvLead: this scheduler begins to lead, after EvDepose if it has led before. Epoch; Resumed if the zone may have had
 	// a leader before, which every elected leader must assume.
@@ -91,13 +91,15 @@ const (
 	EvTrial
 	// EvAcquit: an operator has returned the node ID to service. All functions forget their failures there.
 	EvAcquit
+	// EvJoin: a further caller waits for the call ID, since it has the same idempotency key.
+	EvJoin
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
 	"brought", "stage", "secrets", "expect", "histories", "confirmed", "receipt", "streamed", "accounts", "purge",
-	"trial", "acquit",
+	"trial", "acquit", "join",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not
@@ -114,6 +116,7 @@ type Event struct {
 	Resumed     bool
 	Remote      bool
 	FirstLeader api.Epoch
+	Left        bool
 	FastCheck   bool
 	Discard     bool
 	AtHome      bool // with EvStage, see admin.StageRequest
@@ -131,6 +134,7 @@ type Event struct {
 	MaxRunning  map[string]int
 	Restarts    map[string]uint64
 	Eager       map[string]bool
+	Marks       map[string]api.Controls
 	Secrets     []SecretState
 	Accounts    map[string]*api.Account // by tenant; nil for one that has none any more
 	Histories   []StoredHistory
@@ -197,7 +201,7 @@ const (
 	ActWake
 	// ActRespond: the call has completed; send Response to the caller. There is exactly one for each accepted call.
 	ActRespond
-	// ActCancelRun: tell Node to stop ID.
+	// ActCancelRun: tell Node to stop ID. Left is that of wire.Cancel, also for ActCancelForward.
 	ActCancelRun
 	// ActCancelForward: tell zone To that nobody waits for the forwarded call ID any more.
 	ActCancelForward
@@ -236,11 +240,14 @@ const (
 	ActPermit
 	// ActAskSandboxes: ask Node, which is at Epoch, for a heartbeat that lists all its sandboxes.
 	ActAskSandboxes
+	// ActDeadline: give Response to the first caller of ID, whose deadline has passed. The call continues until its
+	// ActRespond. This happens only with api.Controls.FinishAbandoned.
+	ActDeadline
 )
 
 var actionNames = [...]string{"run", "wake", "answer", "cancel_run", "cancel_forward", "ack", "sample", "forward",
 	"grant", "hello", "node_lost", "fenced", "retire", "rename",
-	"ask_held", "ask_objects", "bring", "ping", "download", "permit", "ask_sandboxes"}
+	"ask_held", "ask_objects", "bring", "ping", "download", "permit", "ask_sandboxes", "deadline"}
 
 // Action is one output of Step.
 type Action struct {
@@ -260,6 +267,7 @@ type Action struct {
 	GrantID  uint64
 	Epoch    api.Epoch
 	Resumed  bool
+	Left     bool
 	Deleted  bool
 	Blocked  bool
 }

@@ -76,7 +76,11 @@ func (z *Zone) take(now time.Time, c *call, k policy.Candidate, why record.Freed
 		why.At, why.Slot = now, z.records.candidate(&k, k.CostMs())
 		d.Freed = why
 	}
-	return z.dispatch(now, c, &k, policy.ClauseFreed, 1, out)
+	out = z.dispatch(now, c, &k, policy.ClauseFreed, 1, out)
+	if n := c.run.node; n.spec.hasGuests(c.fn) && why.By != firstByLight { // the server's other calls share the slot
+		out = z.lightFreed(now, n, c.fn, out)
+	}
+	return out
 }
 
 // offerAgain offers n's free slots although no call has completed there: n may have been paused, or a waiting call

@@ -34,7 +34,7 @@ func (z *Zone) hedgeAt(now time.Time, c *call, k *policy.Candidate) time.Time {
 
 // overdue handles a call that has passed its bound.
 func (z *Zone) overdue(now time.Time, c *call, out []Action) []Action {
-	if c.second.node != nil {
+	if c.second.node != nil || !c.fn.spec.Idempotent { // the timer may have been that of an abandoned call
 		return c.watch(time.Time{}, out)
 	}
 	out, sent := z.hedge(now, c, out)
@@ -54,7 +54,7 @@ func (z *Zone) mayHedge(c *call) bool {
 
 // hedge sends c to a second node, if that is expected to complete clearly sooner.
 func (z *Zone) hedge(now time.Time, c *call, out []Action) ([]Action, bool) {
-	left := c.timeoutAt.Add(-z.cfg.DispatchGrace).Sub(now) // what is left of the call's timeout
+	left := c.timeoutAt.Add(-z.cfg.DispatchGrace - c.left.extra).Sub(now) // what is left of the call's timeout
 	if !z.mayHedge(c) || left < time.Millisecond || z.fleet.accounts.blocks(c.inv) {
 		return out, false
 	}

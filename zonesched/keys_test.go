@@ -50,6 +50,8 @@ type wired struct {
 	// in is the sandbox of each call that has begun to run, as "node/number".
 	in      map[string]string
 	starts  int
+	stops   int
+	codes   []api.Code // of all responses
 	samples []*api.Sample
 	// With hold, starts do not end until release. old removes what nodes of the third release do not know.
 	hold, old bool
@@ -58,7 +60,7 @@ type wired struct {
 }
 
 // newWired has nodes with eight slots, and memory for so many sandboxes of f.
-func newWired(t *testing.T, nodes, sandboxes int, change func(*api.Function)) *wired {
+func newWired(t *testing.T, nodes, sandboxes int, change func(*api.Function), more ...func(*nodeagent.Config)) *wired {
 	w := &wired{
 		bed: newBed(t, nil), nodes: map[string]*nodeagent.Node{}, in: map[string]string{}, execs: map[string]func(){},
 	}
@@ -72,6 +74,9 @@ func newWired(t *testing.T, nodes, sandboxes int, change func(*api.Function)) *w
 	for i := range nodes {
 		cfg := nodeagent.DefaultConfig()
 		cfg.Zone, cfg.Name, cfg.Slots, cfg.MemoryMB, cfg.ByUse = "z", fmt.Sprint("n", i), 8, 100*sandboxes, true
+		for _, configure := range more {
+			configure(&cfg)
+		}
 		n, err := nodeagent.New(cfg, 1, w.z.Epoch())
 		if err != nil {
 			t.Fatal(err)
@@ -90,6 +95,10 @@ func (w *wired) toZone(ev *Event) {
 				a.Run.Tag = 0
 			}
 			w.toNode(a.Node, nodeagent.Event{Kind: nodeagent.EvRun, Run: a.Run})
+		case ActCancelRun:
+			w.toNode(a.Node, nodeagent.Event{Kind: nodeagent.EvCancel, ID: a.ID, Epoch: w.z.Epoch(), Left: a.Left})
+		case ActRespond, ActDeadline:
+			w.codes = append(w.codes, a.Response.Code)
 		case ActSample:
 			w.samples = append(w.samples, a.Sample)
 		default:
@@ -120,6 +129,8 @@ func (w *wired) toNode(name string, ev nodeagent.Event) {
 					Kind: nodeagent.EvExecuted, ID: a.ID, Sandbox: a.Sandbox, Took: 10 * time.Millisecond,
 				})
 			}
+		case nodeagent.ActStop:
+			w.stops++
 		case nodeagent.ActComplete:
 			w.toZone(&Event{Kind: EvCompletion, Completion: a.Completion})
 		case nodeagent.ActReport:

@@ -102,10 +102,14 @@ func (qu *queue) nodeToClear(now time.Time, c *call, left *int) (best *node, ms 
 			}
 			return waitMs == 0 || n.sandbox(c.fn.h).resident()
 		}
-		if n.fitsMemory(c.fn) {
+		held := n.heldByServers(c.fn)
+		if n.fitsMemory(c.fn) && !held {
 			return true
 		}
 		ends, _ := n.freeAfter(now, memMB)
+		if held {
+			ends = len(n.running)
+		}
 		if t := n.freeTimes(now, nil, buf[:0]); len(t) >= ends && (best == nil || t[ends-1] < ms) {
 			best, ms, bySlot = n, t[ends-1], ends == 1
 		}

@@ -16,7 +16,7 @@ func (z *Zone) purge(now time.Time, tenant string, out []Action) []Action {
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		out = z.cancel(now, id, "its tenant was deleted", out)
+		out = z.cancel(now, &Event{ID: id, Reason: "its tenant was deleted"}, out)
 	}
 	z.records.Forget(tenant)
 	z.forecasts.forget(tenant)

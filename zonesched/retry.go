@@ -30,7 +30,7 @@ func (z *Zone) resend(now time.Time, n *node, hb *wire.Heartbeat, out []Action) 
 		// The call has not begun, so it gets its whole timeout again. That happens once, or it might never fail.
 		if c != nil && c.on(n) && !r.run.Retransmitted {
 			left = c.timeout(now)
-			c.timeoutAt = now.Add(left + z.cfg.DispatchGrace)
+			c.timeoutAt = now.Add(left + c.left.extra + z.cfg.DispatchGrace)
 		}
 		if left < time.Millisecond {
 			continue
@@ -106,6 +106,9 @@ func (c *call) on(n *node) bool {
 
 // requeue makes a call wait again after a rejection or a lost node.
 func (z *Zone) requeue(now time.Time, c *call, out []Action) []Action {
+	if c.abandoned() {
+		return z.fail(now, c, c.left.code, c.left.reason, out)
+	}
 	c.lastAttempt++
 	c.run.number = c.lastAttempt
 	out, ok := z.renew(now, c, "the call was to run again", out)

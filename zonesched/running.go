@@ -94,6 +94,7 @@ func (n *node) begin(r *running) {
 	n.running = append(n.running, r)
 	r.perMs = math.Exp(-r.mu)
 	n.load.add(r, 1)
+	n.assignSlots(r.h)
 	r.h.refs++
 	r.h.limit.count(n, r, 1)
 	n.fleet.accounts.limitOfRun(r).count(n, r, 1)
@@ -125,6 +126,7 @@ func (n *node) end(now time.Time, i int) {
 	}
 	n.running = append(n.running[:i], n.running[i+1:]...)
 	n.load.add(r, -1)
+	n.assignSlots(r.h)
 	n.link.remove(now, r)
 	if r.cold {
 		n.cpu.remove(now, r)

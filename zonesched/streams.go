@@ -87,5 +87,6 @@ func (n *node) recharge(r *running, share int) {
 	if share = min(share, api.WholeSlot); share > 0 && share != r.share {
 		n.load.shares += share - r.share
 		r.share = share
+		n.assignSlots(r.h)
 	}
 }

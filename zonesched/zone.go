@@ -127,7 +127,9 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvTick:
 		out = z.tick(now, out)
 	case EvCancel:
-		out = z.cancel(now, ev.ID, ev.Reason, out)
+		out = z.cancel(now, ev, out)
+	case EvJoin:
+		z.calls[ev.ID].joinCaller()
 	case EvForwardDone:
 		out = z.forwardDone(now, ev, out)
 	case EvPredictor:

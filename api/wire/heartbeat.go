@@ -104,6 +104,8 @@ func (r *reader) heartbeat(to *Heartbeat) {
 			r.flag(&to.GVisor)
 		case "by":
 			r.flag(&to.ByUse)
+		case "lac":
+			r.flag(&to.LimitAccelerator)
 		case "jo":
 			r.flag(&to.Joins)
 		case "stg":

@@ -50,6 +50,8 @@ type Node struct {
 	S3Stores []wire.S3Store `json:"s3_stores,omitempty"`
 	// Restrictions are nil if the node allows everything, or if the leader's release does not know them.
 	Restrictions *api.Restrictions `json:"restrictions,omitempty"`
+	// LimitAccelerator is as in wire.Heartbeat.
+	LimitAccelerator bool `json:"limit_accelerator,omitempty"`
 	// GVisor: its process functions run in gVisor.
 	GVisor bool `json:"gvisor,omitempty"`
 	// HealthCheck is the node's last health check.

@@ -70,7 +70,7 @@ var flagGroups = map[string][]flagGroup{"rubato deploy": {
 	{"Function URL", "route event-format event-header cors-origin cors-credentials caller-header path-prefix"},
 	{"Access and isolation", "calls s3 network isolation"},
 	{"Scheduling", "min-warm max-running deadline share only-zone tag accelerator affinity-from idempotent " +
-		"price-weight miss-weight no-delay no-prewarm no-replace no-sketch"},
+		"price-weight miss-weight no-delay no-prewarm no-replace no-sketch eager-forwarding finish-abandoned"},
 	{"Asynchronous calls", "retries retry-delay max-age on-success on-failure"},
 }}
 

@@ -142,8 +142,10 @@ func (g *globals) showFunction(
 	}
 	printURLs(cmd.OutOrStdout(), &fns[i])
 	lines := setting.Describe(manifest.Stored(&fns[i]))
-	if !fns[i].Controls.EagerForwarding && fns[i].Runtime != api.RuntimeModel {
-		lines = append(lines, "Eager forwarding from edge zones: off")
+	for _, mark := range setting.Marks {
+		if !mark.IsOn(&fns[i].Controls) && fns[i].Runtime != api.RuntimeModel {
+			lines = append(lines, mark.Label+": off")
+		}
 	}
 	if lines != nil {
 		fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n", strings.Join(lines, "\n"))

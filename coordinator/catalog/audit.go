@@ -38,6 +38,9 @@ func (c Command) Stamped(unixMs int64, author string, verified bool) (Command, e
 	sent := c // without what the leader adds, which can differ for a retry
 	sent.Stamp = nil
 	sent.EagerIfNew = false
+	if sent.Kind == PutFunction {
+		sent.Marks = nil
+	}
 	sent.KeepEarlier = false
 	raw, err := EncodeCommand(sent)
 	c.Stamp = &Stamp{UnixMs: unixMs, Author: oneLine(author, maxAuditName), Verified: verified, Sum: sha256.Sum256(raw)}

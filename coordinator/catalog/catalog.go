@@ -231,7 +231,7 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 	case RecordAction, RestoreAudit:
 		return c.addRecords(index, cmd)
 	case PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync, SetPrivate, Restart,
-		SetEagerForwarding:
+		SetEagerForwarding, SetMark:
 		return c.changeFunction(index, cmd)
 	case PauseSchedule, ResumeSchedule:
 		return c.setPaused(index, cmd.Tenant, cmd.Name, cmd.Kind == PauseSchedule, int64(cmd.Target))

@@ -78,6 +78,8 @@ const (
 	SetEagerForwarding Kind = 29
 	// StepRollout takes Step in the rollout of Tenant/Name.
 	StepRollout Kind = 30
+	// SetMark copies Marks from Controls to Tenant/Name.
+	SetMark Kind = 31
 )
 
 var kinds = [...]string{
@@ -90,7 +92,7 @@ var kinds = [...]string{
 	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule", SetPrivate: "set-private", Restart: "restart",
 	SetAccess: "set-access", ConfirmPurge: "confirm-purge", RetireZone: "retire-zone",
 	PauseSource: "pause-source", ResumeSource: "resume-source", SetEagerForwarding: "set-eager-forwarding",
-	StepRollout: "step-rollout",
+	StepRollout: "step-rollout", SetMark: "set-mark",
 }
 
 func (k Kind) String() string {
@@ -154,6 +156,8 @@ type Command struct {
 	If *api.Precondition `msgpack:"if,omitempty"`
 	// EagerIfNew makes PutFunction set api.Controls.EagerForwarding if the function does not exist. The leader adds it.
 	EagerIfNew bool `msgpack:"en,omitempty"`
+	// Marks are the keys of the other controls that PutFunction turns on likewise, or of those that SetMark copies.
+	Marks []string `msgpack:"mk,omitempty"`
 	// KeepEarlier makes PutFunction keep the version that it displaces. The leader adds it.
 	KeepEarlier bool `msgpack:"ke,omitempty"`
 	// Plan, unless nil, makes PutFunction start a rollout.
@@ -171,7 +175,7 @@ func (c Command) String() string {
 		if c.Resource != nil {
 			return fmt.Sprintf("%v %s", c.Kind, c.Resource.Key())
 		}
-	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync,
+	case DeleteFunction, PublishVersion, UnpublishVersion, PutAlias, DeleteAlias, SetMaxRunning, SetAsync, SetMark,
 		PauseSchedule, ResumeSchedule, PauseSource, ResumeSource, SetPrivate, Restart, SetEagerForwarding, StepRollout:
 		return fmt.Sprintf("%v %s/%s", c.Kind, c.Tenant, c.Name)
 	case PutZone:
@@ -200,7 +204,7 @@ func (c *Command) Validate() error {
 		return fmt.Errorf("%w: request id of %d bytes: want at most %d",
 			api.ErrInvalid, len(c.RequestID), MaxRequestID)
 	}
-	if err := c.validatePrecondition(); err != nil {
+	if err := errors.Join(c.validatePrecondition(), c.validateMarks()); err != nil {
 		return err
 	}
 	switch c.Kind {
@@ -249,7 +253,7 @@ func (c *Command) Validate() error {
 		return errors.Join(c.validateName(), cmp.Or(c.Step, &api.RolloutStep{}).Validate())
 	case Restart:
 		return c.validateName()
-	case SetMaxRunning, SetAsync, SetPrivate, SetEagerForwarding:
+	case SetMaxRunning, SetAsync, SetPrivate, SetEagerForwarding, SetMark:
 		if c.Controls == nil {
 			return fmt.Errorf("%w: no controls", api.ErrInvalid)
 		}

@@ -18,8 +18,8 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
-	case c.Kind == SetEagerForwarding, c.EagerIfNew, c.Controls != nil && c.Controls.EagerForwarding:
-		v = EagerVersion
+	case c.Kind == SetMark, len(c.Marks) > 0:
+		v = 9
 	case c.Zone != nil && c.Zone.Generation != 0, c.Resource != nil && ResourceVersion(c.Resource) == shopsVersion:
 		v = shopsVersion
 	case c.Kind == StepRollout, c.Plan != nil, c.Step != nil, c.Alias != nil && c.Alias.Sticky:
@@ -53,7 +53,7 @@ func (c *Command) Version() int {
 	case c.Kind == DeleteFunction:
 		v = max(v, nameVersion(c.Name))
 	}
-	return v
+	return max(v, marksVersion(c.Controls, c.marks()...))
 }
 
 // versionOf returns the oldest version that has all settings of a function.
@@ -122,9 +122,9 @@ const EagerVersion = 8
 const shopsVersion = 8
 
 func controlsVersion(c *api.Controls) int {
-	switch {
-	case c.EagerForwarding:
-		return EagerVersion
+	switch v := marksVersion(c); {
+	case v > 1:
+		return v
 	case c.Private || c.Restarts > 0:
 		return 6
 	case *c != (api.Controls{}):
@@ -265,8 +265,10 @@ func (e *Entry) SavedFrom() int {
 		return 1
 	}
 	controls := e.Function.Controls
-	controls.Restarts = 0            // only running sandboxes depend on it
-	controls.EagerForwarding = false // every new function has it, and works without it
+	controls.Restarts = 0 // only running sandboxes depend on it
+	for _, mark := range setting.Marks {
+		mark.Turn(&controls, false) // every new function has it, and works without it
+	}
 	v := controlsVersion(&controls)
 	if e.Function.hasStickyAlias() {
 		v = RolloutVersion

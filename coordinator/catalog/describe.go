@@ -21,7 +21,7 @@ var actions = map[Kind]string{
 	PutAlias: "alias.set", DeleteAlias: "alias.delete",
 	PauseSchedule: "schedule.pause", ResumeSchedule: "schedule.resume", PutPolicy: "policy.set",
 	PauseSource: "source.pause", ResumeSource: "source.resume", RetireZone: "zone.retire",
-	SetEagerForwarding: "function.forwarding",
+	SetEagerForwarding: "function.forwarding", SetMark: "function.mark",
 }
 
 // describe returns what a successful command did to the entry old. It copies only fields that are no secret.
@@ -52,7 +52,9 @@ func describe(cmd *Command, old *Entry, result Result) api.AuditRecord {
 		}
 	case DeleteAlias:
 		r.Name += ":" + cmd.Alias.Name
-	case SetMaxRunning, SetAsync, SetPrivate, SetEagerForwarding:
+	case SetEagerForwarding, SetMark:
+		r.Detail = compare(controlValues(&old.Function.Controls), controlValues(cmd.Controls), cmd.marks())
+	case SetMaxRunning, SetAsync, SetPrivate:
 		r.Detail = compare(controlValues(&old.Function.Controls), controlValues(cmd.Controls), controlKeys[cmd.Kind])
 	case PutPolicy:
 		r.Tenant, r.Name, r.Detail = "", "", describePolicy(old.Policy, cmd.Policy)
@@ -118,7 +120,7 @@ func unlessZero[T comparable](v T) string {
 
 // controlKeys are the controls that each kind of command sets.
 var controlKeys = map[Kind][]string{
-	SetMaxRunning: {"max-running"}, SetPrivate: {"private"}, SetEagerForwarding: {"eager-forwarding"},
+	SetMaxRunning: {"max-running"}, SetPrivate: {"private"},
 	SetAsync: {"retries", "retry-delay", "max-age", "on-success", "on-failure"},
 }
 
@@ -128,7 +130,9 @@ func controlValues(c *api.Controls) values {
 		"retry-delay": unlessZero(time.Duration(c.Async.RetryDelayMs) * time.Millisecond),
 		"max-age":     unlessZero(time.Duration(c.Async.MaxAgeMs) * time.Millisecond),
 		"on-success":  c.Async.OnSuccess, "on-failure": c.Async.OnFailure,
-		"eager-forwarding": strconv.FormatBool(c.EagerForwarding),
+	}
+	for _, mark := range setting.Marks {
+		v[mark.Key] = strconv.FormatBool(mark.IsOn(c))
 	}
 	if c.MaxRunning != nil {
 		v["max-running"] = strconv.Itoa(*c.MaxRunning)

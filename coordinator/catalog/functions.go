@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // FunctionVersions is a function, with the versions that may still run.
@@ -77,8 +78,11 @@ func (c *Catalog) putFunction(index uint64, cmd *Command) Result {
 	if controls.Private {
 		next.Controls.Private = true
 	}
-	if controls.EagerForwarding || cmd.EagerIfNew && old.Current() == nil {
-		next.Controls.EagerForwarding = true
+	for _, mark := range setting.Marks {
+		byDefault := old.Current() == nil && slices.Contains(cmd.marks(), mark.Key)
+		if byDefault || mark.IsOn(controls) {
+			mark.Turn(&next.Controls, true)
+		}
 	}
 	return c.setFunction(index, id.key, old, next, next.Last)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // changeFunction publishes versions of a function, and changes its aliases and controls.
@@ -53,8 +54,11 @@ func (f *FunctionVersions) changed(cmd *Command) (*FunctionVersions, Result) {
 		next.Controls.Async = cmd.Controls.Async
 	case SetPrivate:
 		next.Controls.Private = cmd.Controls.Private
-	case SetEagerForwarding:
-		next.Controls.EagerForwarding = cmd.Controls.EagerForwarding
+	case SetEagerForwarding, SetMark:
+		for _, key := range cmd.marks() {
+			mark := setting.Mark(key)
+			mark.Turn(&next.Controls, mark.IsOn(cmd.Controls))
+		}
 	case Restart:
 		next.Controls.Restarts++
 	}

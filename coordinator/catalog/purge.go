@@ -96,7 +96,7 @@ func (c *Command) beneficiaries() (tenants []string) {
 	case PutFunction:
 		return []string{c.Function.Tenant}
 	case PutTenant, PublishVersion, PutAlias, SetMaxRunning, SetAsync, SetPrivate, Restart, ResumeSchedule, ResumeSource,
-		SetEagerForwarding:
+		SetEagerForwarding, SetMark:
 		return []string{c.Tenant}
 	case SetResource, SetAccess:
 		return beneficiaries(c.Resource)

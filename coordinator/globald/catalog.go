@@ -109,7 +109,9 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if f := cmd.Function; f.Runtime == api.RuntimeProcess { // only versions of 0.1.0 and 0.2.0 lack these
 		f.HoldMemory, f.Isolated = true, true
 	}
-	cmd.EagerIfNew = !c.IsRestore() && s.getsEagerForwarding(ctx, cmd.Function)
+	if !c.IsRestore() {
+		s.addMarks(ctx, &cmd)
+	}
 	cmd.KeepEarlier = !c.IsRestore() && s.keepsEarlier(ctx, cmd.Function)
 	return s.commit(ctx, c, cmd)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // rejectScheduler logs and returns the error for a scheduler that is too old.
@@ -61,19 +62,25 @@ func (s *catalogService) upgradeSecret() {
 	}
 }
 
-// getsEagerForwarding reports whether f is the first version of its function, and all replicas can store
-// api.Controls.EagerForwarding. During an upgrade, the function is deployed without it.
-func (s *catalogService) getsEagerForwarding(ctx context.Context, f *api.Function) bool {
+// addMarks gives a function that cmd creates the marks that all replicas can store. During an upgrade, the function is
+// deployed without the others.
+func (s *catalogService) addMarks(ctx context.Context, cmd *catalog.Command) {
+	f := cmd.Function
 	isNew := false
 	err := s.self.raft.ReadStale(func(c *catalog.Catalog) { isNew = c.Function(f.Tenant, f.Name) == nil })
 	if err != nil || !isNew || f.IsModel() { // after an error, the commit fails too
-		return false
+		return
 	}
-	err = s.self.raft.MayWrite(ctx, catalog.EagerVersion)
-	if errors.Is(err, api.ErrInvalid) {
-		s.self.warn("a new function is deployed without eager forwarding", "function", f.ID(), "err", err)
+	for _, mark := range setting.Marks { // the oldest first
+		err := s.self.raft.MayWrite(ctx, mark.Log)
+		if errors.Is(err, api.ErrInvalid) {
+			s.self.warn("a new function is deployed without --"+mark.Key, "function", f.ID(), "err", err)
+		}
+		if err != nil {
+			return
+		}
+		cmd.AddMark(mark.Key)
 	}
-	return err == nil
 }
 
 // revokedMachine is the context key of a machine that is being revoked. checkReaders does not ask it: a stolen server

@@ -44,7 +44,7 @@ func TestOnlyNewFunctionsGetEagerForwarding(t *testing.T) {
 	})
 }
 
-func TestEagerForwardingWaitsForAnUpgrade(t *testing.T) {
+func TestMarksWaitForAnUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln, leads, ctx := &idleListener{closed: make(chan struct{})}, make(chan bool, 8), t.Context()
 		cfg := raftlog.DefaultConfig()
@@ -68,12 +68,12 @@ func TestEagerForwardingWaitsForAnUpgrade(t *testing.T) {
 		for !<-leads {
 		}
 		s := newCatalogService(self, nil)
-		if s.getsEagerForwarding(ctx, function("f")) {
-			t.Error("the deployment would be rejected")
-		}
-		reads++
-		if !s.getsEagerForwarding(ctx, function("f")) {
-			t.Error("it is off after the upgrade")
+		for ; reads <= catalog.LogVersion; reads++ {
+			cmd := catalog.Command{Kind: catalog.PutFunction, Function: function("f")}
+			s.addMarks(ctx, &cmd)
+			if cmd.Version() > reads || cmd.EagerIfNew != (reads >= 8) || (len(cmd.Marks) > 0) != (reads >= 9) {
+				t.Errorf("replicas read version %d: version %d, %v, %v", reads, cmd.Version(), cmd.EagerIfNew, cmd.Marks)
+			}
 		}
 	})
 }

@@ -1057,6 +1057,30 @@ paths:
         '404': {$ref: '#/components/responses/NoFunction'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/functions/{name}/finish-abandoned:
+    parameters:
+      - $ref: '#/components/parameters/Name'
+      - $ref: '#/components/parameters/ChangeKey'
+    put:
+      operationId: putFinishAbandoned
+      tags: [Functions]
+      summary: Let a handler's call continue after its caller gives up
+      description: New functions have this setting. Those that were first deployed with 0.8.0 or earlier lack it.
+      responses:
+        '204': {description: The change is stored.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteFinishAbandoned
+      tags: [Functions]
+      summary: Stop a handler's call when its caller gives up
+      responses:
+        '204': {description: The change is stored.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/applications/{name}/remote-records:
     get:
       operationId: listRemoteRecords
@@ -3207,6 +3231,7 @@ components:
         async: {$ref: '#/components/schemas/AsyncPolicy'}
         private: {type: boolean, description: All versions require a token.}
         restarts: {type: integer, format: int64, description: How often the function was restarted.}
+        finish_abandoned: {type: boolean, description: A handler's call may continue after its caller gives up.}
         eager_forwarding: {type: boolean, description: Edge zones forward calls for speed from the first calls on.}
     RemoteRecords:
       type: object
@@ -4321,6 +4346,7 @@ components:
         cpu_used: {type: number, description: Share of the time in which its host's cores are busy. Missing if unknown.}
         cpu_pressure: {type: number, description: Share of the time in which tasks of its host wait for a core.}
         by_use: {type: boolean, description: Usage-based accounting is on.}
+        limit_accelerator: {type: boolean, description: Functions that need an accelerator count as declared.}
         mem_mb: {type: integer}
         mem_used_mb: {type: integer}
         promised_mb: {type: integer, description: Memory that running calls declare.}
@@ -5148,6 +5174,7 @@ components:
         failing: {$ref: '#/components/schemas/Failing'}
         server: {$ref: '#/components/schemas/ModelServer'}
         accelerator: {type: string}
+        overbooks: {type: boolean, description: Its usage-based accounting also covers its accelerator.}
         restrictions: {$ref: '#/components/schemas/Restrictions'}
         gvisor: {type: boolean}
         checkup: {$ref: '#/components/schemas/HealthCheck'}

@@ -219,7 +219,8 @@ func (z *Zone) queryNodes(ctx context.Context, r *report.Report, versions []api.
 	nodes, err := z.Daemon.Nodes(ctx)
 	for _, n := range nodes {
 		r.Nodes = append(r.Nodes, report.Node{
-			Name: n.Name, State: n.State, SeenMs: n.SeenMsAgo, Live: n.Live, Slower: n.Slower, SlowMs: n.SlowForMs,
+			Overbooks: n.ByUse && !n.LimitAccelerator,
+			Name:      n.Name, State: n.State, SeenMs: n.SeenMsAgo, Live: n.Live, Slower: n.Slower, SlowMs: n.SlowForMs,
 			HealthCheck: n.HealthCheck, Server: n.Server, Accelerator: n.Labels.Accelerator, Restrictions: n.Restrictions,
 			GVisor: n.GVisor, Failing: n.Failing,
 		})

@@ -38,7 +38,7 @@ const (
 	EvReady
 	// EvMeasured: a sandbox's usage. Sandbox, HeldMB, PeakMB, Share.
 	EvMeasured
-	// EvCancel: the zone cancels a call. ID, Epoch.
+	// EvCancel: the zone cancels a call. ID, Epoch, Left.
 	EvCancel
 	// EvDeadline: the timer of an ActDeadline has fired. ID, Gen.
 	EvDeadline
@@ -132,6 +132,8 @@ type Event struct {
 	Deleted bool
 	// Blocked: its tenant is suspended or deleted.
 	Blocked bool
+	// Left is that of wire.Cancel.
+	Left bool
 	// HeldMB is the memory that a sandbox holds, PeakMB its maximum so far. Share is the share of a core that its calls
 	// use, in thousandths; 0 if it is not known.
 	HeldMB, PeakMB, Share int

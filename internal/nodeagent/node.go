@@ -143,12 +143,13 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvMeasured:
 		out = n.measured(ev, out)
 	case EvCancel:
-		if ev.Epoch.Compare(n.epoch) >= 0 {
+		continues := ev.Left && n.runs[ev.ID] != nil && n.runs[ev.ID].phase == phaseExec
+		if ev.Epoch.Compare(n.epoch) >= 0 && !continues {
 			out = n.stop(now, ev.ID, api.OutcomeCanceled, api.CodeCanceled, "canceled by its caller", out)
 		}
 	case EvDeadline:
 		if r := n.runs[ev.ID]; r != nil && r.gen == ev.Gen {
-			out = n.stop(now, ev.ID, api.OutcomeTimeout, api.CodeDeadline, r.timeoutMessage(now), out)
+			out = n.passDeadline(now, r, out)
 		}
 	case EvAck:
 		if ev.Epoch.Compare(n.epoch) >= 0 { // the current leader must learn of an earlier one's calls
@@ -277,7 +278,8 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		Draining: n.draining || n.out || n.leaderTooOld, UptimeMs: max(n.age(now).Milliseconds(), 1), // 0 would mean unknown
 		Unacked: len(n.unacked), CacheBytes: n.bytes, CacheMax: n.cfg.CacheBytes, FetchedBytes: n.fetchedBytes,
 		ColdStarts: n.coldStarts, Calls: n.calls, Flushed: n.flushed, ByUse: n.cfg.ByUse, Joins: true, Stages: true,
-		HTTP: true, WantsHello: n.helloEpoch != n.epoch || n.epoch.IsZero(), Server: n.server,
+		LimitAccelerator: n.cfg.ByUse && n.cfg.LimitAccelerator,
+		HTTP:             true, WantsHello: n.helloEpoch != n.epoch || n.epoch.IsZero(), Server: n.server,
 		LowMemory: now.Before(n.lowUntil), GVisor: n.cfg.GVisor, Restrictions: n.cfg.Restrictions,
 	}
 	for _, r := range n.order {

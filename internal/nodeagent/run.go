@@ -57,6 +57,16 @@ func (r *run) until() time.Time {
 	return r.accepted.Add(time.Duration(r.m.TimeoutMs) * time.Millisecond)
 }
 
+// passDeadline stops a call whose time is over, unless its leader has allowed it more.
+func (n *Node) passDeadline(now time.Time, r *run, out []Action) []Action {
+	limit := r.until().Add(time.Duration(r.m.ExtraMs) * time.Millisecond)
+	if r.m.ExtraMs > 0 && r.phase == phaseExec && r.m.Epoch == n.epoch && now.Before(limit) {
+		r.gen++
+		return append(out, Action{Kind: ActDeadline, ID: r.m.Call.ID, Gen: r.gen, At: limit})
+	}
+	return n.stop(now, r.m.Call.ID, api.OutcomeTimeout, api.CodeDeadline, r.timeoutMessage(now), out)
+}
+
 // deadlineSlack is how long before its deadline a function's failure counts as a timeout. A function that honours the
 // deadline returns before the node's timer fires: the deadline that it is told, the remaining time that it computes and
 // its own timer are each rounded down to a millisecond.
@@ -114,6 +124,7 @@ func (n *Node) accept(now time.Time, m *wire.Run, out []Action) []Action {
 		if r := n.runs[id]; later(m, r.m) {
 			cp := *r.m // a copy, since the shell reads the first one
 			cp.Epoch, cp.Seq, cp.Call.Attempt = m.Epoch, m.Seq, m.Call.Attempt
+			cp.ExtraMs = min(cp.ExtraMs, m.ExtraMs)
 			r.m = &cp
 		}
 		return out

@@ -40,6 +40,7 @@ type sandboxState struct {
 	connLoad           *run
 	strict             bool
 	batching           bool      // api.Extras.Batching
+	declared           bool      // it is not measured, see Config.LimitAccelerator
 	single             bool      // no second one of its version starts, however much CPU its calls need
 	retired            time.Time // since when its version can no longer be called
 	idleAt             time.Time
@@ -67,7 +68,7 @@ func (n *Node) free(s *sandboxState, share int) int {
 	if !s.usable() || calls >= s.concurrency {
 		return 0
 	}
-	if !n.cfg.ByUse || s.single || s.batching || s.model != "" {
+	if !n.cfg.ByUse || s.single || s.batching || s.declared || s.model != "" {
 		return s.concurrency - calls
 	}
 	taken := 0
@@ -153,6 +154,7 @@ func (n *Node) claim(now time.Time, r *run, out []Action) ([]Action, bool) {
 	sb.memMB, sb.peakMB, sb.minWarm = r.m.Fn.MemoryMB, r.m.PeakMB, r.m.Fn.MinWarm > 0
 	sb.concurrency, sb.warmShare, sb.single = r.m.Fn.CallsPerSandbox(), r.m.WarmShare, r.m.Fn.SingleServer
 	sb.batching = r.m.Fn.Batching
+	sb.declared = n.cfg.ByUse && n.cfg.LimitAccelerator && r.m.Fn.Needs.Accelerator != ""
 	sb.health = health{createdAt: now, grace: n.replaced[r.fnKey].grace, exempt: r.m.Fn.NoReplace}
 	if r.m.Staged {
 		sb.staged, sb.discard = r.m.Fn.Fingerprint(), r.m.Discard

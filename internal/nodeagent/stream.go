@@ -127,7 +127,7 @@ func (n *Node) loadMeasured(now time.Time, ev *Event, out []Action) []Action {
 			long, charged, adjusted = append(long, r), charged+n.share(r.m), adjusted || r.measured
 		}
 	}
-	if len(long) == 0 || !n.cfg.ByUse {
+	if len(long) == 0 || !n.cfg.ByUse || sb.declared {
 		if sb.idleConns > 0 && n.chargeIdleConns(now, sb, ev.Share) {
 			return n.report(out)
 		}

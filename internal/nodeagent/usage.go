@@ -25,7 +25,7 @@ type use struct {
 // measured records the shell's measurement. If sandboxes hold more than expected, idle ones are evicted.
 func (n *Node) measured(ev *Event, out []Action) []Action {
 	sb := n.pool.byID[ev.Sandbox]
-	if sb == nil {
+	if sb == nil || sb.declared {
 		return out
 	}
 	sb.use = use{heldMB: ev.HeldMB, peakMB: ev.PeakMB, share: ev.Share}
@@ -36,6 +36,7 @@ func (n *Node) measured(ev *Event, out []Action) []Action {
 // chargedMB is the memory that a sandbox is charged now.
 func (n *Node) chargedMB(s *sandboxState) int {
 	switch {
+	case s.declared:
 	case n.cfg.ByUse && s.idle() && s.use.heldMB > 0:
 		return min(s.use.heldMB, s.memMB)
 	case n.cfg.ByUse && s.peakMB > 0:

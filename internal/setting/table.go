@@ -2,6 +2,7 @@ package setting
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -250,14 +251,10 @@ var Async = []*Setting{
 }
 
 // Controls are the settings that hold for all versions of a function. Changing them deploys nothing.
-var Controls = append([]*Setting{{
+var Controls = slices.Concat([]*Setting{{
 	Key: "max-running", Field: "MaxRunning", syntax: limit,
 	Help: "limit on running calls per zone, across all versions; further calls wait (0: no call runs; see rubato limit)",
-}, {
-	Key: "eager-forwarding", Field: "EagerForwarding",
-	Help: "let edge zones send calls to a faster zone from the first calls on; with false, they do so only for frequent " +
-		"calls (default: unchanged; true for a new function)",
-}}, Async...)
+}}, Marks, Async)
 
 // Instructions say what to deploy, and how. No version stores them as they are.
 var Instructions = []*Setting{

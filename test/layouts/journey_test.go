@@ -93,6 +93,8 @@ var changes = []step{
 	{acts, "DELETE /v1/functions/f$AT/async", ""},
 	{acts, "DELETE /v1/functions/f$AT/eager-forwarding", ""},
 	{acts, "PUT /v1/functions/f$AT/eager-forwarding", ""},
+	{acts, "DELETE /v1/functions/f$AT/finish-abandoned", ""},
+	{acts, "PUT /v1/functions/f$AT/finish-abandoned", ""},
 
 	{acts, "secret set WORD --file word.txt", ""},
 	{acts, "secret list", "WORD"},

@@ -109,13 +109,17 @@ func (c *Callers) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvRename:
 		c.rename(ev.ID, ev.To)
 	case EvLeave:
-		return c.leave(ev.ID, out)
+		return c.leave(ev.ID, nil, out)
 	case EvSettled:
 		if p := c.calls[ev.ID]; p != nil && p.completed {
 			delete(c.calls, ev.ID)
 		}
 	case EvWake:
 		return c.late(ev.ID, out)
+	case EvDeadline:
+		if p := c.calls[ev.ID]; p != nil {
+			return c.dismiss(p, p.id, ev.Response, out)
+		}
 	case EvCompleted:
 		if c.leads && ev.Epoch.Compare(c.epoch) < 0 && c.byKey[ev.Keyed.Key] == "" {
 			return c.remember(now, ev.Keyed, "", ev.Response, out)
@@ -172,6 +176,7 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 			waiter.timed = inv.BudgetMs > 0
 			p.waiters = append(p.waiters, waiter)
 			c.joined[inv.ID] = c.byKey[inv.Keyed.Key]
+			out = append(out, Action{Kind: ActJoin, ID: c.joined[inv.ID]})
 			if inv.BudgetMs > 0 {
 				out = append(out, Action{Kind: ActWake, ID: inv.ID, At: now.Add(time.Duration(inv.BudgetMs) * time.Millisecond)})
 			}
@@ -227,7 +232,8 @@ func (c *Callers) complete(now time.Time, id string, a *wire.Response, out []Act
 	}
 	if p.keyed != nil {
 		delete(c.byKey, p.keyed.Key)
-		if !a.Rejected {
+		unreadStream := a.Streams && len(p.waiters) == 0
+		if !a.Rejected && !unreadStream {
 			out = c.remember(now, p.keyed, p.from, a, out)
 		}
 	}
@@ -265,8 +271,8 @@ func (c *Callers) rename(id, to string) {
 	}
 }
 
-// leave removes a caller that went away. When the last one leaves, the call is canceled.
-func (c *Callers) leave(id string, out []Action) []Action {
+// leave dismisses a caller. When the last one leaves, the call is canceled.
+func (c *Callers) leave(id string, a *wire.Response, out []Action) []Action {
 	call := c.CallOf(id)
 	p := c.calls[call]
 	if p == nil { // it has left just after its response. Nobody will read the stream that may follow
@@ -275,15 +281,25 @@ func (c *Callers) leave(id string, out []Action) []Action {
 	if p.async && id == p.id {
 		return out
 	}
-	p.waiters = slices.DeleteFunc(p.waiters, func(w caller) bool {
-		if w.id == id {
-			out = c.forget(&w, out)
-		}
-		return w.id == id
-	})
+	out = c.dismiss(p, id, a, out)
 	if len(p.waiters) == 0 {
 		out = append(out, Action{Kind: ActCancel, ID: call})
 	}
+	return out
+}
+
+// dismiss removes a caller from a call that continues. The caller gets the response a, unless that is nil.
+func (c *Callers) dismiss(p *call, id string, a *wire.Response, out []Action) []Action {
+	for _, w := range p.waiters { // it waits more than once if it was resent
+		if w.id != id {
+			continue
+		}
+		if a != nil {
+			out = append(out, Action{Kind: ActRespond, Respond: w.respond, Response: a})
+		}
+		out = c.forget(&w, out)
+	}
+	p.waiters = slices.DeleteFunc(p.waiters, func(w caller) bool { return w.id == id })
 	return out
 }
 
@@ -296,12 +312,7 @@ func (c *Callers) late(id string, out []Action) []Action {
 	}
 	a := &wire.Response{ID: id, Code: api.CodeDeadline,
 		Message: "the deadline passed; this call had joined another one with the same idempotency key, which still runs"}
-	for _, w := range p.waiters {
-		if w.id == id { // more than once if it was resent
-			out = append(out, Action{Kind: ActRespond, Respond: w.respond, Response: a})
-		}
-	}
-	return c.leave(id, out)
+	return c.leave(id, a, out)
 }
 
 // remember stores the response to a call with an idempotency key, if the next call with that key gets it, too.

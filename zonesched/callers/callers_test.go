@@ -60,7 +60,7 @@ func TestOneCallForManyCallers(t *testing.T) {
 		code    string // of a caller that gets its response at once
 	}{
 		{"a", "k", nil, "begin a", ""},
-		{"b", "k", nil, "", ""},
+		{"b", "k", nil, "join a", ""},
 		{"c", "k", []func(*Arrival){func(ar *Arrival) { ar.Call.Keyed.Digest, ar.Call.Keyed.Bytes = "x", 1 }},
 			"", "mismatch"},
 		{"d", "", nil, "begin d", ""},
@@ -189,7 +189,7 @@ func TestResentCallDoesNotJoinItself(t *testing.T) {
 	for _, id := range []string{"a", "a", "b", "b"} {
 		did = append(did, d.arrive(id, "k", timed))
 	}
-	if want := []string{"begin a", "", "wake b", ""}; !slices.Equal(did, want) {
+	if want := []string{"begin a", "", "join a, wake b", ""}; !slices.Equal(did, want) {
 		t.Errorf("does %q, want %q", did, want)
 	}
 	d.step(Event{Kind: EvWake, ID: "b"})
@@ -202,5 +202,21 @@ func TestResentCallDoesNotJoinItself(t *testing.T) {
 	d.arrive("c", "other", queued)
 	if d.arrive("c", "other", queued); d.responses["c"] == nil || d.responses["c"].Code != api.CodeExists {
 		t.Errorf("a redelivery of a queued call: %+v", d.responses["c"])
+	}
+}
+
+func TestRetryJoinsACallThatHasMissedItsDeadline(t *testing.T) {
+	d := newBed(first)
+	d.arrive("a", "k")
+	d.step(Event{Kind: EvDeadline, ID: "a", Response: &wire.Response{ID: "a", Code: api.CodeDeadline}})
+	if did := d.arrive("b", "k"); did != "join a" {
+		t.Errorf("the retry: %q", did)
+	}
+	d.step(Event{Kind: EvResponse, ID: "a", Response: &wire.Response{ID: "a"}})
+	d.arrive("c", "k")
+	for id, want := range map[string]api.Code{"a": api.CodeDeadline, "b": api.CodeOK, "c": api.CodeOK} {
+		if a := d.responses[id]; a == nil || a.Code != want {
+			t.Errorf("%s gets %+v", id, a)
+		}
 	}
 }

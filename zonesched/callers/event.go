@@ -37,6 +37,8 @@ const (
 	EvStop
 	// EvPurge means that the tenant ID was deleted. Its cached results are removed.
 	EvPurge
+	// EvDeadline means that the zone has given Response to the first caller of ID. The call continues.
+	EvDeadline
 )
 
 // Event is what Callers react to.
@@ -89,6 +91,8 @@ const (
 	// ActReplicate sends the Response to the call of Keyed to the zone's other schedulers, and to zone To unless it is
 	// empty. They must have it before the caller does, and before its node forgets the call.
 	ActReplicate
+	// ActJoin tells the zone that a further caller waits for the call ID.
+	ActJoin
 )
 
 // Action is what the shell does for Callers.
@@ -102,7 +106,7 @@ type Action struct {
 	Response *wire.Response
 }
 
-var actionNames = [...]string{"begin", "respond", "cancel", "wake", "replicate"}
+var actionNames = [...]string{"begin", "respond", "cancel", "wake", "replicate", "join"}
 
 // String is for tests and traces.
 func (a *Action) String() string {

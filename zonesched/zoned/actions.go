@@ -26,6 +26,8 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 	case zonesched.ActRespond:
 		s.timers.Remove(a.ID)
 		s.sessions.Callers.Step(&callers.Event{Kind: callers.EvResponse, ID: a.ID, Response: a.Response})
+	case zonesched.ActDeadline:
+		s.sessions.Callers.Step(&callers.Event{Kind: callers.EvDeadline, ID: a.ID, Response: a.Response})
 	case zonesched.ActRename:
 		s.timers.Remove(a.ID)
 		s.sessions.Callers.Step(&callers.Event{Kind: callers.EvRename, ID: a.ID, To: a.To})
@@ -37,7 +39,7 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 	case zonesched.ActSample:
 		s.outbox.sample(now, a.Sample)
 	case zonesched.ActCancelRun:
-		s.sender.Send(wire.SubjectNode(zone, a.Node, "cancel"), &wire.Cancel{Epoch: epoch, ID: a.ID})
+		s.sender.Send(wire.SubjectNode(zone, a.Node, "cancel"), &wire.Cancel{Epoch: epoch, ID: a.ID, Left: a.Left})
 	case zonesched.ActRetire:
 		s.sender.Send(wire.SubjectNode(zone, a.Node, "retire"),
 			&wire.Retire{Epoch: epoch, Function: a.ID, Deleted: a.Deleted, Blocked: a.Blocked})
@@ -62,7 +64,11 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 	case zonesched.ActForward:
 		s.sessions.Forwarder.Forward(a, epoch)
 	case zonesched.ActCancelForward:
-		s.sessions.Forwarder.Cancel(a.ID)
+		if a.Left {
+			s.sessions.Forwarder.Leave(a.ID)
+		} else {
+			s.sessions.Forwarder.Cancel(a.ID)
+		}
 	case zonesched.ActAskHeld:
 		s.sessions.Forwarder.AskHeldAt(a.At, a.To, epoch)
 	case zonesched.ActCopy:

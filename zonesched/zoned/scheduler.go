@@ -148,13 +148,13 @@ func (s *scheduler) KnowsRunning(now time.Time) bool { return s.view.KnowsRunnin
 func (s *scheduler) FunctionsChanged(functions, published []api.Function, deleted []string) {
 	ev := zonesched.Event{
 		Kind: zonesched.EvFunctions, Functions: s.inZone(functions), Published: s.inZone(published), Deleted: deleted,
-		MaxRunning: map[string]int{}, Restarts: map[string]uint64{}, Eager: map[string]bool{},
+		MaxRunning: map[string]int{}, Restarts: map[string]uint64{}, Marks: map[string]api.Controls{},
 	}
 	for i := range functions {
 		id := functions[i].ID()
 		controls := s.controls(id)
 		ev.Restarts[id] = controls.Restarts
-		ev.Eager[id] = controls.EagerForwarding
+		ev.Marks[id] = controls
 		if controls.MaxRunning != nil {
 			ev.MaxRunning[id] = *controls.MaxRunning
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // Restore checks the backup in f, prints a plan, and carries it out. name is the file's name for messages. The summary
@@ -235,8 +236,12 @@ func (s *site) deploy(ctx context.Context, f *savedFunction, replace bool) error
 		keepUnisolated(&v)
 		put := catalog.Command{Kind: catalog.PutFunction, Function: &v}
 		// These are part of the same change, so that a private function is never public.
-		if f.Controls.Private || f.Controls.EagerForwarding {
-			put.Controls = &api.Controls{Private: f.Controls.Private, EagerForwarding: f.Controls.EagerForwarding}
+		controls := api.Controls{Private: f.Controls.Private}
+		for _, mark := range setting.Marks {
+			mark.Turn(&controls, mark.IsOn(&f.Controls))
+		}
+		if controls != (api.Controls{}) {
+			put.Controls = &controls
 		}
 		want := v.Version
 		for v.Version = 0; number[want] == 0; {

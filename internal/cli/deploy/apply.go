@@ -155,8 +155,10 @@ func (d *Deployer) Configure(ctx context.Context, c *manifest.Change) (err error
 		if err == nil && c.SetAsync {
 			err = d.setAsync(ctx, fn.Name, fn.Controls.Async)
 		}
-		if err == nil && c.SetEager {
-			err = d.setEagerForwarding(ctx, fn.Name, fn.Controls.EagerForwarding)
+		for _, mark := range c.SetMarks {
+			if err == nil {
+				err = d.setMark(ctx, fn.Name, mark, mark.IsOn(&fn.Controls))
+			}
 		}
 		return err
 	}

@@ -30,9 +30,13 @@ func (d *Deployer) setControls(ctx context.Context, f *client.Function, p *setti
 			return fmt.Errorf("%s was deployed, but --max-running may not be in effect: %w", f.Name, err)
 		}
 	}
-	if p.Has("eager-forwarding") {
-		if err := d.setEagerForwarding(ctx, f.Name, f.Controls.EagerForwarding); err != nil {
-			return fmt.Errorf("version %d is deployed, but --eager-forwarding is not in effect: %w", f.Version, err)
+	for _, mark := range setting.Marks {
+		if !p.Has(mark.Key) {
+			continue
+		}
+		err := d.setMark(ctx, f.Name, mark, mark.IsOn(&f.Controls))
+		if err != nil {
+			return fmt.Errorf("version %d is deployed, but --%s is not in effect: %w", f.Version, mark.Key, err)
 		}
 	}
 	err := d.Step(ctx, func(ctx context.Context) error { return PatchAsync(ctx, d.Client, f.Name, p, d.Stderr) })
@@ -64,14 +68,14 @@ func (d *Deployer) setAsync(ctx context.Context, name string, policy api.AsyncPo
 	})
 }
 
-// setEagerForwarding sends no request for what the function already has: a cluster of 0.7.0 would reject it.
-func (d *Deployer) setEagerForwarding(ctx context.Context, name string, eager bool) error {
+// setMark sends no request for what the function already has: an older cluster would reject it.
+func (d *Deployer) setMark(ctx context.Context, name string, mark *setting.Setting, on bool) error {
 	return d.Step(ctx, func(ctx context.Context) error {
 		current, err := d.Client.Controls(ctx, name)
-		if err != nil || current.EagerForwarding == eager {
+		if err != nil || mark.IsOn(&current) == on {
 			return err
 		}
-		err = d.Client.SetEagerForwarding(ctx, name, eager)
+		err = d.Client.SetMark(ctx, name, mark.Key, on)
 		if errors.Is(err, api.ErrNotFound) {
 			return fmt.Errorf("the gateway may run an older release: %w", err)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/cron"
 	"github.com/rubato-faas/rubato/internal/cli/rollout"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // State is what a tenant has, by name.
@@ -93,8 +94,9 @@ type Change struct {
 	Function *Function `json:"-"`
 	Schedule *Schedule `json:"-"`
 	Source   *Source   `json:"-"`
-	// Deploy, SetMaxRunning, SetAsync and SetEager are the parts of a function that differ.
-	Deploy, SetMaxRunning, SetAsync, SetEager bool `json:"-"`
+	// Deploy, SetMaxRunning, SetAsync and SetMarks are the parts of a function that differ.
+	Deploy, SetMaxRunning, SetAsync bool               `json:"-"`
+	SetMarks                        []*setting.Setting `json:"-"`
 }
 
 func (c *Change) String() string { return fmt.Sprint(c.Action, " ", c.Kind, " ", c.Name) }
@@ -178,7 +180,7 @@ func (p *Plan) addFunctions(f *File, s *State) {
 		limit := diff(settingsOf(api.Controls{MaxRunning: had.MaxRunning}),
 			settingsOf(api.Controls{MaxRunning: want.Controls.MaxRunning}))
 		async := diff(settingsOf(had.Async), settingsOf(want.Controls.Async))
-		eager := eagerChange(want, had, exists)
+		marks, marked := changedMarks(want, had, exists)
 		missing := func(next string) bool {
 			_, exists := s.Functions[next]
 			return !exists && slices.Contains(names[i+1:], next)
@@ -190,25 +192,27 @@ func (p *Plan) addFunctions(f *File, s *State) {
 			async = nil
 		}
 		p.add(Change{
-			Kind: KindFunction, Name: name, Fields: slices.Concat(version, limit, async, eager), Function: want,
-			Deploy: len(version) > 0, SetMaxRunning: len(limit) > 0, SetAsync: len(async) > 0, SetEager: len(eager) > 0,
+			Kind: KindFunction, Name: name, Fields: slices.Concat(version, limit, async, marked), Function: want,
+			Deploy: len(version) > 0, SetMaxRunning: len(limit) > 0, SetAsync: len(async) > 0, SetMarks: marks,
 		}, exists)
 	}
 	p.Changes = append(p.Changes, later...)
 }
 
-// eagerChange returns the field for a change of api.Controls.EagerForwarding. The cluster chooses it for a new
-// function, so it stays as it is unless the file names it.
-func eagerChange(want *Function, had api.Controls, exists bool) []Field {
-	const key = "eager-forwarding"
-	field := Field{Key: key, To: strconv.FormatBool(want.Controls.EagerForwarding)}
-	if exists {
-		field.From = strconv.FormatBool(had.EagerForwarding)
+// changedMarks returns the marks that differ, and their fields. The cluster chooses them for a new function, so each
+// stays as it is unless the file names it.
+func changedMarks(want *Function, had api.Controls, exists bool) (marks []*setting.Setting, fields []Field) {
+	for _, mark := range setting.Marks {
+		field := Field{Key: mark.Key, To: strconv.FormatBool(mark.IsOn(&want.Controls))}
+		if exists {
+			field.From = strconv.FormatBool(mark.IsOn(&had))
+		}
+		if want.Value(mark.Key) != "" && field.From != field.To {
+			marks = append(marks, mark)
+			fields = append(fields, field)
+		}
 	}
-	if want.Value(key) == "" || field.From == field.To {
-		return nil
-	}
-	return []Field{field}
+	return marks, fields
 }
 
 func (p *Plan) addSchedule(want *Schedule, s *State, zones []string) {

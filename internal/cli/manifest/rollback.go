@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // Skip is a function, schedule or source that a rollback has to leave as it is.
@@ -64,7 +65,7 @@ func (r *Record) Rollback(s *State, collected []string) *Plan {
 	for i, c := range p.Changes {
 		switch {
 		case c.Kind == KindFunction && c.Action == Create:
-			p.Changes[i].SetEager = true // the cluster takes it for a new function
+			p.Changes[i].SetMarks = setting.Marks // the cluster takes it for a new function
 			p.warnOfAliases(c.Name, r.Before, "were deleted with it, and are not restored")
 		case c.Kind == KindFunction && c.Action == Delete:
 			p.warnOfAliases(c.Name, s, "will be deleted with it")

@@ -51,6 +51,8 @@ type Plan struct {
 	AutoAsync bool `yaml:"auto_async,omitempty"`
 	// HomeZones turns on that setting at the hub and in regions. Clusters of earlier releases lack it.
 	HomeZones bool `yaml:"home_zones,omitempty"`
+	// LimitAccelerator turns on that setting of nodes. Clusters of earlier releases lack it.
+	LimitAccelerator bool `yaml:"limit_accelerator,omitempty"`
 	// Untrusted is nil unless the tenants' code is not trusted.
 	Untrusted *Untrusted `yaml:"untrusted_tenants,omitempty"`
 	// Releases are the installations in Kubernetes, by their names in Helm.
@@ -127,6 +129,7 @@ func newPlan(control bool, machines []Named, servers, hosts []string) (*Plan, er
 	p.Peers = true
 	p.AutoAsync = true
 	p.HomeZones = true
+	p.LimitAccelerator = true
 	if len(servers) == 0 {
 		p.Servers = firstServers(machines)
 	}

@@ -53,6 +53,8 @@ type Config struct {
 	MemoryMB int `koanf:"memory_mb" doc:"memory for sandboxes, in MB (default: 75 % of the machine's)"`
 	// ByUse is node.node.by_use of the node. It is off by default, so that files of older releases keep their meaning.
 	ByUse bool `koanf:"by_use" doc:"usage-based accounting of memory and slots; rubato init enables it"`
+	// LimitAccelerator is node.node.limit_accelerator, and off by default for the same reason.
+	LimitAccelerator bool `koanf:"limit_accelerator" doc:"exempt accelerators from by_use; rubato init enables it"`
 	// Class and Tags describe the node, see nodeagent.Config.
 	Class string   `koanf:"class" doc:"hardware class of equally fast nodes (default: from CPU, accelerator, quota)"`
 	Tags  []string `koanf:"tags" doc:"labels that functions can require, such as ssd; at most 16"`
@@ -239,6 +241,7 @@ func (c *Config) Derive(file string) error {
 	n.Site, n.Servers, n.Ephemeral = c.Site, closed, pooled
 	n.Store.Wait, n.Store.NoRepair = true, true
 	n.Node.Node.Slots, n.Node.Node.MemoryMB, n.Node.Node.ByUse = c.Slots, c.MemoryMB, c.ByUse
+	n.Node.Node.LimitAccelerator = c.LimitAccelerator
 	n.Node.Node.Class, n.Node.Node.Tags = c.Class, c.Tags
 	n.Node.Peers = c.nodePeers()
 	n.S3Stores = slices.Clone(c.S3Stores)

@@ -174,6 +174,8 @@ type Node struct {
 	HealthCheck *wire.HealthCheck `json:"checkup,omitempty"`
 	// Server is its model server, or nil.
 	Server *api.ModelServer `json:"server,omitempty"`
+	// Overbooks: it has usage-based accounting also for functions that need an accelerator.
+	Overbooks bool `json:"overbooks,omitempty"`
 	// Accelerator is its label.
 	Accelerator  string            `json:"accelerator,omitempty"`
 	Restrictions *api.Restrictions `json:"restrictions,omitempty"`

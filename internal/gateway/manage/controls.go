@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
@@ -16,7 +17,7 @@ import (
 // its revision.
 type Controller interface {
 	SetPrivate(ctx context.Context, tenant, name string, private bool, requestID string) (uint64, error)
-	SetEagerForwarding(ctx context.Context, tenant, name string, eager bool, requestID string) error
+	SetMark(ctx context.Context, tenant, name, key string, on bool, requestID string) error
 	StartRollout(ctx context.Context, fn api.Function, plan *api.RolloutPlan, p *api.Precondition,
 		requestID string) (version uint64, _ error)
 	StepRollout(ctx context.Context, tenant, name string, step api.RolloutStep) error
@@ -55,13 +56,13 @@ func (s *Functions) setPrivate(r *http.Request, c gateway.Caller) (any, error) {
 	return s.zones.await(r.Context(), revision, "applies the change, but cannot confirm it"), nil
 }
 
-// setEagerForwarding serves PUT and DELETE /v1/functions/{name}/eager-forwarding.
-func (s *Functions) setEagerForwarding(r *http.Request, c gateway.Caller) (any, error) {
+// setMark serves PUT and DELETE /v1/functions/{name}/KEY for the rows of setting.Marks.
+func (s *Functions) setMark(r *http.Request, c gateway.Caller) (any, error) {
 	f, id, err := s.findForUpdate(r, c)
 	if err != nil {
 		return nil, err
 	}
-	return nil, s.controller.SetEagerForwarding(r.Context(), f.Tenant, f.Name, r.Method == http.MethodPut, id)
+	return nil, s.controller.SetMark(r.Context(), f.Tenant, f.Name, path.Base(r.URL.Path), r.Method == http.MethodPut, id)
 }
 
 // await waits briefly until all zones have a revision of the catalog. ifOld says what a zone of 0.5.0 does.

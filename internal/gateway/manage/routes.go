@@ -5,6 +5,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // The table of routes. A test in package gateway compares it with docs/reference/openapi.yaml, and the
@@ -52,8 +53,10 @@ func (m *API) functionRoutes() {
 	m.tenant(change, "DELETE /v1/functions/{name}/max-running", m.noContent(m.Functions.deleteMaxRunning))
 	m.tenant(change, "PUT /v1/functions/{name}/private", m.ok(m.Functions.setPrivate))
 	m.tenant(change, "DELETE /v1/functions/{name}/private", m.ok(m.Functions.setPrivate))
-	m.tenant(change, "PUT /v1/functions/{name}/eager-forwarding", m.noContent(m.Functions.setEagerForwarding))
-	m.tenant(change, "DELETE /v1/functions/{name}/eager-forwarding", m.noContent(m.Functions.setEagerForwarding))
+	for _, mark := range setting.Marks {
+		m.tenant(change, "PUT /v1/functions/{name}/"+mark.Key, m.noContent(m.Functions.setMark))
+		m.tenant(change, "DELETE /v1/functions/{name}/"+mark.Key, m.noContent(m.Functions.setMark))
+	}
 	m.tenant(catalogCopy, "GET /v1/rollouts", m.ok(m.Functions.rollouts))
 	m.tenant(change, "POST /v1/functions/{name}/rollout", m.noContent(m.Functions.stepRollout))
 	m.tenant(change, "POST /v1/functions/{name}/restart", m.ok(m.Functions.restart))

@@ -50,7 +50,7 @@ func (d *Daemon) onCertificates(q *wire.Query, replyTo string) {
 func (d *Daemon) onRun(r *wire.Run) { d.loop.step(nodeagent.Event{Kind: nodeagent.EvRun, Run: r}) }
 
 func (d *Daemon) onCancel(c *wire.Cancel) {
-	d.loop.post(nodeagent.Event{Kind: nodeagent.EvCancel, ID: c.ID, Epoch: c.Epoch})
+	d.loop.post(nodeagent.Event{Kind: nodeagent.EvCancel, ID: c.ID, Epoch: c.Epoch, Left: c.Left})
 }
 
 func (d *Daemon) onAck(a *wire.Ack) {

@@ -13,6 +13,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/base/author"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/setting"
 	"github.com/rubato-faas/rubato/messaging"
 )
 
@@ -166,10 +167,20 @@ func (d Deployer) SetPrivate(ctx context.Context, tenant, name string, private b
 
 // SetEagerForwarding sets api.Controls.EagerForwarding.
 func (d Deployer) SetEagerForwarding(ctx context.Context, tenant, name string, eager bool, requestID string) error {
-	_, err := d.change(ctx, catalog.Command{
-		Kind: catalog.SetEagerForwarding, RequestID: requestID, Tenant: tenant, Name: name,
-		Controls: &api.Controls{EagerForwarding: eager},
-	})
+	return d.SetMark(ctx, tenant, name, setting.EagerForwarding.Key, eager, requestID)
+}
+
+// SetMark turns on or off one of the api.Controls that new functions get. key is the name of its flag.
+func (d Deployer) SetMark(ctx context.Context, tenant, name, key string, on bool, requestID string) error {
+	mark := setting.Mark(key)
+	if mark == nil {
+		return fmt.Errorf("%w: unknown mark %q", api.ErrInvalid, key)
+	}
+	cmd := catalog.Command{Kind: catalog.SetMark, RequestID: requestID, Tenant: tenant, Name: name}
+	cmd.Controls = &api.Controls{}
+	mark.Turn(cmd.Controls, on)
+	cmd.AddMark(key)
+	_, err := d.change(ctx, cmd)
 	return err
 }
 

@@ -69,7 +69,9 @@ func (c *Callers) Step(ev *callers.Event) {
 		case callers.ActRespond:
 			a.Respond(a.Response)
 		case callers.ActCancel:
-			c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: a.ID, Reason: "the caller went away"})
+			c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: a.ID, Reason: errLeft.Error(), Left: true})
+		case callers.ActJoin:
+			c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvJoin, ID: a.ID})
 		case callers.ActWake:
 			if a.At.IsZero() {
 				c.timers.Remove(a.ID)
@@ -146,7 +148,7 @@ func (c *Callers) onForwardCancel(m *wire.Cancel) {
 	c.env.Loop.Do(func() {
 		c.Admit(m.ID)
 		if m.From == "" || c.Core.CameFrom(m.ID, strings.Fields(m.From)) {
-			c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: m.ID, Reason: byCaller})
+			c.env.Loop.Step(&zonesched.Event{Kind: zonesched.EvCancel, ID: m.ID, Reason: byCaller, Left: m.Left})
 		}
 	})
 }

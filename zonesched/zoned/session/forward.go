@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -64,6 +65,16 @@ func (f *Forwarder) Forward(a *zonesched.Action, epoch api.Epoch) {
 func (f *Forwarder) Cancel(id string) {
 	if cancel := f.inFlight[id]; cancel != nil {
 		cancel(context.Canceled)
+	}
+}
+
+// errLeft is the cause with which Leave cancels a delivery.
+var errLeft = errors.New("the caller went away")
+
+// Leave is Cancel for a call whose caller has disconnected. The other zone may let it finish.
+func (f *Forwarder) Leave(id string) {
+	if cancel := f.inFlight[id]; cancel != nil {
+		cancel(errLeft)
 	}
 }
 

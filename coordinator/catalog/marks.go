@@ -1,0 +1,54 @@
+package catalog
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/setting"
+)
+
+// Commands name the rows of setting.Marks by their keys. Only eager forwarding has its own kind and field, so that
+// replicas of 0.8.0 can read them.
+
+// AddMark makes a command of the kind PutFunction or SetMark apply to one more mark.
+func (c *Command) AddMark(key string) {
+	switch {
+	case key != setting.EagerForwarding.Key:
+		c.Marks = append(c.Marks, key)
+	case c.Kind == PutFunction:
+		c.EagerIfNew = true
+	default:
+		c.Kind = SetEagerForwarding
+	}
+}
+
+// marks returns the keys that AddMark has added.
+func (c *Command) marks() []string {
+	if c.EagerIfNew || c.Kind == SetEagerForwarding {
+		return append(slices.Clone(c.Marks), setting.EagerForwarding.Key)
+	}
+	return c.Marks
+}
+
+func (c *Command) validateMarks() error {
+	for _, key := range c.Marks {
+		if setting.Mark(key) == nil {
+			return fmt.Errorf("%w: unknown mark %.40q", api.ErrInvalid, key)
+		}
+	}
+	return nil
+}
+
+// marksVersion returns the oldest version of the log that has the marks which are on in c or named by keys. c may be
+// nil.
+func marksVersion(c *api.Controls, keys ...string) int {
+	version := 1
+	for _, mark := range setting.Marks {
+		isOn := c != nil && mark.IsOn(c)
+		if isOn || slices.Contains(keys, mark.Key) {
+			version = max(version, mark.Log)
+		}
+	}
+	return version
+}

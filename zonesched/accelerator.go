@@ -1,0 +1,77 @@
+package zonesched
+
+import (
+	"slices"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// A call that waits for a GPU looks idle, and the GPU's memory is not measured. So on a node with
+// wire.Heartbeat.LimitAccelerator, each busy sandbox of such a function takes a whole slot. In a server, one call holds
+// that slot, and the others are light calls. Only the leader passes the slot on when its holder completes. The node
+// thus never counts more than its leader, and rejects no calls of a leader that lacks this rule.
+
+// guestShare is the share of a call beside the one that holds its sandbox's slot.
+const guestShare = api.LentShare + 1
+
+// declares reports whether the node counts f as declared, although its accounting is usage-based. f may be nil.
+func (s *nodeSpec) declares(f *function) bool {
+	return s.limitsAccelerator && f != nil && f.spec.Needs.Accelerator != ""
+}
+
+func (s *nodeSpec) hasGuests(f *function) bool { return s.declares(f) && f.spec.CallsPerSandbox() > 1 }
+
+// nextShare is the share of a slot that one more call of f takes on n.
+func (n *node) nextShare(f *function, cold bool) int {
+	_, share := n.spec.expect(f, cold)
+	if cold || !n.spec.hasGuests(f) {
+		return share
+	}
+	places := 0 // that are free in busy sandboxes
+	for _, r := range n.running {
+		switch {
+		case r.h != f.h:
+		case r.share == api.WholeSlot:
+			places += f.spec.CallsPerSandbox() - 1
+		default:
+			places--
+		}
+	}
+	if places > 0 {
+		return guestShare
+	}
+	return api.WholeSlot
+}
+
+// assignSlots gives the whole slot to a call in each busy server of h that has no such call. Calls without a tag count
+// as filling one server after the other.
+func (n *node) assignSlots(h *holding) {
+	if !n.spec.hasGuests(h.fn) {
+		return
+	}
+	guests := h.fn.spec.CallsPerSandbox() - 1
+	places := map[*tagged]int{}
+	for _, r := range n.running {
+		if r.h == h && r.share == api.WholeSlot {
+			places[r.tagged] += guests
+		}
+	}
+	for _, r := range n.running {
+		switch {
+		case r.h != h || r.share != guestShare:
+		case places[r.tagged] > 0:
+			places[r.tagged]--
+		default:
+			places[r.tagged] = guests
+			n.load.shares += api.WholeSlot - r.share
+			r.share = api.WholeSlot
+		}
+	}
+}
+
+// heldByServers reports whether another function's server may never release the slot that f waits for, since new calls
+// keep joining it.
+func (n *node) heldByServers(f *function) bool {
+	return n.spec.limitsAccelerator && n.free() <= 0 &&
+		slices.ContainsFunc(n.running, func(r *running) bool { return r.h != f.h && n.spec.hasGuests(r.h.fn) })
+}
