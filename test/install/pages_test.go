@@ -89,6 +89,18 @@ func TestIntegrationChaosAsDocumented(t *testing.T) {
 	trySites(t, "chaos.md", "--regions 2", "try-it-2")
 }
 
+func TestIntegrationServingAsDocumented(t *testing.T) {
+	t.Parallel()
+	blocks := doctest.Blocks(t, "../../docs/guides/serving.md")
+	runBesideUp(t, "", blocks["try-it-1"]+`rubato init gpu=127.0.0.2
+rubato site -c rubato-cluster/gpu/site.yaml --node.node.node.accelerator gpu-a100 --memory_mb 16384 > gpu.log 2>&1 &
+. rubato-cluster/client.env
+timeout 60 sh -c 'until rubato nodes | grep -q live; do sleep .2; done' || cat gpu.log
+`+blocks["use-a-gpu-1"]+`rubato invoke predict '{"customer": "acme", "text": "one"}'
+kill %2; wait %2
+`)
+}
+
 func TestIntegrationScaleAsDocumented(t *testing.T) {
 	t.Parallel()
 	trySites(t, "scale.md", "--zones 4 --zone-region eu", "lay-out-30,000-nodes-1")
@@ -97,7 +109,6 @@ func TestIntegrationScaleAsDocumented(t *testing.T) {
 // trySites runs a guide's section "Try it" against "rubato up", and then further blocks.
 func trySites(t *testing.T, guide, flags string, more ...string) {
 	t.Helper()
-	own := namespaces(t)
 	blocks, script := doctest.Blocks(t, "../../docs/guides/"+guide), ""
 	for _, name := range append([]string{"try-it-1"}, more...) {
 		if blocks[name] == "" {
@@ -105,9 +116,17 @@ func trySites(t *testing.T, guide, flags string, more ...string) {
 		}
 		script += blocks[name]
 	}
+	runBesideUp(t, flags, script)
+}
+
+// runBesideUp runs a script while "rubato up" runs. It must print the result of an example function.
+func runBesideUp(t *testing.T, flags, script string) {
+	t.Helper()
+	own := namespaces(t)
 	script = `set -e
 ip link set lo up
 ln -s $RUBATO $RUN/rubato
+ln -s $PWD/../../examples $RUN/examples
 PATH=$RUN:$PATH; cd $RUN
 rubato up --zones 1 --nodes 1 --schedulers 1 ` + flags + ` > up.log 2>&1 &
 timeout 180 sh -c 'until grep -q "leave it running" up.log; do sleep .1; done' || cat up.log
