@@ -193,6 +193,10 @@ bench-learn-peers: build ## the forest beside scikit-learn's (python3-sklearn), 
 bench-learn-ablation: build ## the forest without each of its parts, on generated streams or DATA=directory
 	$(BIN)/rubato lab learn --ablation $(if $(DATA),--data $(DATA))
 
+.PHONY: bench-peers
+bench-peers: build ## Rubato beside Ray Serve and Dask (30 minutes; needs root, micromamba and an idle host)
+	test/peers/run.sh $(PEERS_FLAGS)
+
 sim: build ## compare the policies on every scenario, ten seeds each (minutes)
 	@for s in scenarios/*.yaml; do $(BIN)/rubato sim compare $$s || exit 1; done
 
