@@ -22,6 +22,9 @@ type Controls struct {
 	// FinishAbandoned lets a call continue after its caller has given up, if stopping it would destroy a sandbox that is
 	// expensive to replace. Functions of releases up to 0.8.0 lack it, since they may rely on the stop.
 	FinishAbandoned bool `msgpack:"fa,omitempty" json:"finish_abandoned,omitempty"`
+	// ForwardFirstCalls extends EagerForwarding to a route's very first call at a site, if the route has worked in the
+	// faster zone for other sites. Functions of releases up to 0.8.0 lack it, since their first call always stays.
+	ForwardFirstCalls bool `msgpack:"ffc,omitempty" json:"forward_first_calls,omitempty"`
 }
 
 // AsyncPolicy sets the retries and destinations of asynchronous calls.

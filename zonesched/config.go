@@ -79,6 +79,9 @@ type Config struct {
 	// ForwardForSpeed lets calls that could start here go to a zone that runs them faster, and a few calls measure
 	// other zones (see faster.go). Without it, only calls that would wait or cannot run here are forwarded.
 	ForwardForSpeed bool `koanf:"forward_for_speed" doc:"forward calls to zones that run them faster"`
+	// ForwardByProofs lets an edge zone use what other sites' calls have shown in a faster zone, and lets that zone tell
+	// it (see proofs.go).
+	ForwardByProofs bool `koanf:"forward_by_proofs" doc:"share with edge zones which routes have worked for other sites"`
 	// ForwardBudgetMB limits the bytes a day (UTC) that calls which could run here spend on links to other sites, in
 	// both directions (see budget.go). 0: no limit.
 	ForwardBudgetMB int64 `koanf:"forward_budget_mb" doc:"MB per day for optional forwards to other sites; 0 is unlimited"`
@@ -103,7 +106,7 @@ func DefaultConfig() Config {
 		WhenLate: LateRun, MaxCalls: 65536, NodeTimeout: 3 * time.Second, DispatchGrace: 2 * time.Second,
 		MaxAttempts: 3, RetryBudget: .1, HedgeBudget: .02, Scout: .1, Candidates: 32,
 		SlowStart: 10 * time.Second, GrantTTL: time.Second, ForwardRTT: 10 * time.Millisecond, Records: 4096,
-		ForwardForSpeed: true, PrewarmAhead: true,
+		ForwardForSpeed: true, ForwardByProofs: true, PrewarmAhead: true,
 	}
 }
 

@@ -50,11 +50,19 @@ func (pe *peers) avoidsStart(now time.Time, c *call, k *policy.Candidate, q *quo
 	}
 	for _, g := range pe.byName {
 		r := c.fn.remoteIn(g.from)
-		usable := g.speed.ratio(now) < 1 && g.load <= maxRemoteLoad && !pe.leavesRegion(g) && pe.granted(now, c, g)
+		ratio := pe.zoneRatio(now, c, g)
+		usable := ratio < 1 && g.load <= maxRemoteLoad && !pe.leavesRegion(g) && pe.granted(now, c, g)
 		if !usable || r.failing(c.fn) || pe.awaitsFirstResult(r) {
 			continue
 		}
 		p := pe.pricer.forecast(now, c)
+		if c.needsProof() { // nothing here predicts it yet
+			p.runMs = float64(pe.proof(c, g).RunMs) / ratio
+			p.warmMs = p.runMs
+			if p.runMs == 0 {
+				continue
+			}
+		}
 		*q = pe.quote(now, c, g, &p)
 		costMs := q.linkMs + r.expectedWaitMs(now) + q.congestionMs + q.extraPriceMs(k.PriceMs)
 		if a := &c.fn.remotes; !q.overBudget && a.awayMs+costMs < k.Est.SetupMs+p.runMs*(1-q.ratio) {
@@ -88,7 +96,7 @@ func failed(code api.Code, head *api.HTTPResponse, result []byte) bool {
 }
 
 // completedHere notes the outcome of a call that has run in this zone.
-func (pe *peers) completedHere(c *call, m *wire.Completion) {
+func (pe *peers) completedHere(now time.Time, c *call, m *wire.Completion) {
 	if pe.cfg.Tier != api.TierEdge || c.version != c.fn.spec.Version {
 		return
 	}
@@ -97,6 +105,7 @@ func (pe *peers) completedHere(c *call, m *wire.Completion) {
 		c.fn.remotes.failsHere = true
 	} else if route := c.routeState(); route != nil {
 		*route = routeState{ranHere: true, streams: m.Streams}
+		pe.noteLocalRun(now, c, m)
 	}
 }
 
@@ -146,8 +155,10 @@ func (r *remote) failing(f *function) bool {
 // edgeRatio is remote.ratio for a call at the edge that would run for runMs here. source is that of record.Link.
 func (pe *peers) edgeRatio(now time.Time, c *call, g *grantIn, runMs float64) (ratio float64, source string) {
 	r := c.fn.remoteIn(g.from)
-	own, zone := r.ratio(now), g.speed.ratio(now)
+	own, zone := r.ratio(now), pe.zoneRatio(now, c, g)
 	switch {
+	case c.needsProof() && pe.proof(c, g).RunMs > 0 && !r.failing(c.fn) && !pe.awaitsFirstResult(r):
+		return zone, record.SpeedOfZone
 	case !c.mayLeaveEdge() || r.failing(c.fn) || pe.awaitsFirstResult(r):
 		return max(own, 1), record.SpeedOfFunction
 	case own != 1 || zone == 1 || runMs < probeLinks*g.link.RTTMs(now):
@@ -157,7 +168,7 @@ func (pe *peers) edgeRatio(now time.Time, c *call, g *grantIn, runMs float64) (r
 	}
 	// Both estimates count by their precision, so a steady function needs fewer calls to take over than a noisy one.
 	weight := functionVariance / (functionVariance + r.squaredError())
-	lnRatio := weight*r.lnRatio.v + (1-weight)*g.speed.lnRatio
+	lnRatio := weight*r.lnRatio.v + (1-weight)*math.Log(zone)
 	switch {
 	case lnRatio > -leastLnRatio:
 		return 1, record.SpeedOfFunction

@@ -51,11 +51,15 @@ const (
 // forwardFaster forwards a call that could start on k now, if that is faster or the call serves as a probe. It
 // allocates nothing unless it forwards.
 func (z *Zone) forwardFaster(now time.Time, c *call, k *policy.Candidate) (Action, bool) {
+	var q quote
+	if z.peers.atEdge(c) && c.needsProof() && z.peers.avoidsStart(now, c, k, &q) {
+		z.peers.usedForSpeed(now, c, q.to)
+		return z.send(now, c, &q, k, record.ForwardProven), true
+	}
 	if !z.mayForwardForSpeed(c) {
 		return Action{}, false
 	}
 	a, hereMs := &c.fn.remotes, k.LinkMs+k.Est.MedianMs()
-	var q quote
 	if z.peers.avoidsStart(now, c, k, &q) {
 		z.peers.usedForSpeed(now, c, q.to)
 		return z.send(now, c, &q, k, record.ForwardCold), true
@@ -127,7 +131,7 @@ func (pe *peers) fasterZones(now time.Time, c *call) iter.Seq[*grantIn] {
 			return
 		}
 		for _, g := range pe.byName {
-			if g.speed.ratio(now) < 1 && c.fn.remoteIn(g.from).ratio(now) == 1 && !pe.leavesRegion(g) && !yield(g) {
+			if pe.zoneRatio(now, c, g) < 1 && c.fn.remoteIn(g.from).ratio(now) == 1 && !pe.leavesRegion(g) && !yield(g) {
 				return
 			}
 		}
@@ -199,6 +203,9 @@ func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float
 	if q.atEdge {
 		budget = c.fn.remoteIn(g.from).edgeProbeBudget()
 	}
+	if pe.proof(c, g).Fails {
+		budget = min(budget, probeBudget/2)
+	}
 	if !pe.comparable(c, &p) || !inTime || q.overBudget || p.runMs < probeLinks*q.linkMs || lossMs > budget*a.workMs {
 		return false
 	}
@@ -265,7 +272,7 @@ func (pe *peers) speeds(now time.Time) []api.ZoneSpeed {
 		}
 	}
 	for _, g := range pe.byName {
-		if ratio := g.speed.ratio(now); ratio < 1 {
+		if ratio := g.ratio(now); ratio < 1 {
 			gains[g.from] = max(gains[g.from], int((1-ratio)*api.MaxPermille))
 		}
 	}

@@ -19,6 +19,7 @@ func (z *Zone) purge(now time.Time, tenant string, out []Action) []Action {
 		out = z.cancel(now, &Event{ID: id, Reason: "its tenant was deleted"}, out)
 	}
 	z.records.Forget(tenant)
+	delete(z.grantor.proofs, tenant)
 	z.forecasts.forget(tenant)
 	return out
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 	"github.com/rubato-faas/rubato/zonesched/breaker"
+	"github.com/rubato-faas/rubato/zonesched/internal/proof"
 	"github.com/rubato-faas/rubato/zonesched/record"
 	"github.com/rubato-faas/rubato/zonesched/reuse"
 	"github.com/rubato-faas/rubato/zonesched/term"
@@ -100,6 +101,7 @@ func New(cfg Config) (*Zone, error) {
 		inputSites: map[string]time.Time{},
 	}
 	z.grantor = grantor{cfg: &z.cfg, fleet: &z.fleet, queue: &z.queue, given: map[string]*grantOut{}}
+	z.grantor.proofs = map[string]*proof.Book{}
 	z.prewarms = prewarms{fleet: &z.fleet, counters: &z.counters, inProgress: map[string]prewarming{}}
 	z.forecasts = forecasts{fleet: &z.fleet, policies: &z.policies, predict: cfg.Forecast}
 	z.peers.calls = z.calls

@@ -1081,6 +1081,30 @@ paths:
         '404': {$ref: '#/components/responses/NoFunction'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/functions/{name}/forward-first-calls:
+    parameters:
+      - $ref: '#/components/parameters/Name'
+      - $ref: '#/components/parameters/ChangeKey'
+    put:
+      operationId: putForwardFirstCalls
+      tags: [Functions]
+      summary: Let a site's first call go to a faster zone where it has worked
+      description: New functions have this setting. Those that were first deployed with 0.8.0 or earlier lack it.
+      responses:
+        '204': {description: The change is stored.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteForwardFirstCalls
+      tags: [Functions]
+      summary: Keep the first call of each version and route at its site
+      responses:
+        '204': {description: The change is stored.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/applications/{name}/remote-records:
     get:
       operationId: listRemoteRecords
@@ -3232,6 +3256,7 @@ components:
         private: {type: boolean, description: All versions require a token.}
         restarts: {type: integer, format: int64, description: How often the function was restarted.}
         finish_abandoned: {type: boolean, description: A handler's call may continue after its caller gives up.}
+        forward_first_calls: {type: boolean, description: A site's first call may go to a zone where it has worked.}
         eager_forwarding: {type: boolean, description: Edge zones forward calls for speed from the first calls on.}
     RemoteRecords:
       type: object
@@ -4251,7 +4276,7 @@ components:
         back: {type: boolean, description: The other zone rejected the call.}
         reason:
           type: string
-          enum: [faster, cold, probe, link_probe, home, move, pinned, home_zone]
+          enum: [faster, cold, proven, probe, link_probe, home, move, pinned, home_zone]
           description: Absent if the call would have waited here, or no node could run it.
         speedup: {type: number, description: How many times faster that zone runs the function.}
         price_ms: {type: number, description: Additional cost there from `price_weight`.}

@@ -98,6 +98,8 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.do(204, "putEagerForwarding", "orders", "")
 	c.do(204, "deleteFinishAbandoned", "orders", "")
 	c.do(204, "putFinishAbandoned", "orders", "")
+	c.do(204, "deleteForwardFirstCalls", "orders", "")
+	c.do(204, "putForwardFirstCalls", "orders", "")
 	c.do(200, "listRemoteRecords", "shop", "")
 	c.do(200, "restartFunction", "orders", "")
 	c.do(200, "getIdentity", "", "")

@@ -14,6 +14,10 @@ var Marks = []*Setting{EagerForwarding, {
 	Key: "finish-abandoned", Field: "FinishAbandoned", Log: 9, Label: "Finishing of abandoned calls",
 	Help: "let a handler's call continue after its caller gives up, for as long as its sandbox would take to replace" +
 		markDefault,
+}, {
+	Key: "forward-first-calls", Field: "ForwardFirstCalls", Log: 9, Label: "Forwarding of first calls from edge zones",
+	Help: "with --eager-forwarding, let even a site's first call go to a faster zone, if it has worked there for " +
+		"other sites" + markDefault,
 }}
 
 // EagerForwarding is older than the table, and has its own fields in the replicated log.

@@ -206,7 +206,7 @@ func (net *network) sendCall(to int32, f *forward) {
 func (net *network) sendResponse(to int32, a *wire.Response) {
 	inline, stored, rounds := splitBody(a.ResultBytes)
 	net.copyBulk(to, stored, rounds, func(ok bool) {
-		if !ok || !net.send(to, callBytes+inline, evForwarded, a) {
+		if !ok || !net.send(to, callBytes+inline+a.Proofs.Bytes(), evForwarded, a) {
 			net.postAt(net.loop.now+linkTimeout, to, evForwarded, linkFailure(a.ID, false))
 		}
 	})

@@ -86,11 +86,11 @@ func newShard(w *World, index int32) (*shard, error) {
 
 // lead gives a new core the functions, and makes it the leader.
 func (s *shard) lead(epoch api.Epoch) {
-	eager := map[string]bool{} // like all newly deployed functions
+	marks := map[string]api.Controls{} // like all newly deployed functions
 	for i := range s.w.specs {
-		eager[s.w.specs[i].ID()] = true
+		marks[s.w.specs[i].ID()] = api.Controls{EagerForwarding: true, ForwardFirstCalls: true}
 	}
-	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: s.w.specs, Eager: eager})
+	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: s.w.specs, Marks: marks})
 	s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch})
 }
 

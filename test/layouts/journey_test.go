@@ -95,6 +95,8 @@ var changes = []step{
 	{acts, "PUT /v1/functions/f$AT/eager-forwarding", ""},
 	{acts, "DELETE /v1/functions/f$AT/finish-abandoned", ""},
 	{acts, "PUT /v1/functions/f$AT/finish-abandoned", ""},
+	{acts, "DELETE /v1/functions/f$AT/forward-first-calls", ""},
+	{acts, "PUT /v1/functions/f$AT/forward-first-calls", ""},
 
 	{acts, "secret set WORD --file word.txt", ""},
 	{acts, "secret list", "WORD"},

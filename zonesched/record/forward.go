@@ -79,6 +79,8 @@ func (d *Decision) explainWhyForwarded(t *text, free bool) {
 		t.say("The home of its affinity key is another zone.")
 	case reason == ForwardMove:
 		t.say("Its affinity key moved to another zone: the expected gain pays for loading its state there.")
+	case reason == ForwardProven:
+		t.say("The function had never run such a call here, but it has worked in zone %s for other sites.", d.Forward.Zone)
 	case reason == ForwardCold:
 		t.say("The function had no sandbox here, and its calls had been too rare to pay for a cold start.")
 	case reason == ForwardFaster:

@@ -197,6 +197,8 @@ const (
 	ForwardPinned = "pinned" // the function may not run in this zone
 	// ForwardCold: the function has no sandbox at this site, and too few calls to pay for one.
 	ForwardCold = "cold"
+	// ForwardProven: the route has never run at this site, but it has worked in the other zone for other sites.
+	ForwardProven = "proven"
 	// ForwardLinkProbe: the call measures whether the link has become faster.
 	ForwardLinkProbe = "link_probe"
 	ForwardHome      = "home" // the other zone is the home of its affinity key

@@ -69,6 +69,7 @@ func responseUp(s *Scope, m *Message, r *wire.Response) bool {
 // allowsResult checks a site's response. Its receiver copies ResultRef from the site that it names, to the same key.
 func (s *Scope) allowsResult(tenant string, r *wire.Response) bool {
 	r.Timing.Site = s.Name
+	r.Proofs = nil
 	name, own := strings.CutPrefix(r.ResultRef, objectstore.BodyKey(tenant, ""))
 	ownResult := own && strings.Contains(name, "/result-")
 	validResult := r.ResultRef == "" || ownResult

@@ -290,3 +290,13 @@ func FuzzCheck(f *testing.F) {
 		}
 	})
 }
+
+func TestProofsTravelOnlyToASite(t *testing.T) {
+	r := &wire.Response{ID: "id", Proofs: &wire.Proofs{From: 1, List: []wire.Proof{{RunMs: 1}}}}
+	if passed[wire.Response](reply(callToSite(nil), r)).Proofs != nil {
+		t.Error("a site's proofs reach the hub")
+	}
+	if passed[wire.Response](reply(callToHub(nil), r)).Proofs == nil {
+		t.Error("the hub's proofs do not reach the site")
+	}
+}

@@ -10,7 +10,7 @@ import (
 // ResponseBytes returns the memory of a response.
 func ResponseBytes(a *wire.Response) int {
 	t := &a.Timing
-	n := int(unsafe.Sizeof(*a)) + cap(a.Result)
+	n := int(unsafe.Sizeof(*a)) + cap(a.Result) + int(a.Proofs.Bytes())
 	n += StringBytes(a.ID, a.Message, a.ResultRef, a.StreamProof, t.Zone, t.Site, t.Node)
 	if a.HTTP != nil {
 		n += int(unsafe.Sizeof(*a.HTTP)) + HeaderBytes(a.HTTP.Header) + HeaderBytes(a.HTTP.Trailer)
