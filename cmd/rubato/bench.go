@@ -108,7 +108,8 @@ Scenes:
 Rubato starts untrained, with default settings. No root privileges are needed.
 
 The scene many is different, and runs only when named. Its functions compute, and each contender has three sites
-whose nodes have CPU quotas, which needs root. Warm-up and measurement take five minutes each by default.`,
+whose nodes have CPU quotas, which needs root. Warm-up and measurement take five minutes each by default.
+Its variant late runs the contenders one after another, and measures a fourth site that starts after the warm-up.`,
 		Example: "  rubato bench edge\n  rubato bench edge --only fading,cut --seeds 3 -o json",
 		Args:    cobra.NoArgs,
 	}
@@ -117,14 +118,14 @@ whose nodes have CPU quotas, which needs root. Warm-up and measurement take five
 	f := cmd.Flags()
 	cmd.PreRun = func(*cobra.Command, []string) {
 		for flag, phase := range map[string]*time.Duration{"warmup": &o.WarmUp, "duration": &o.Duration} {
-			if slices.Contains(o.Only, bench.ManyScene) && !f.Changed(flag) {
+			if slices.ContainsFunc(o.Only, bench.HasSmallSites) && !f.Changed(flag) {
 				*phase = bench.ManyPhase
 			}
 		}
 	}
 	f.StringVar(&o.Binary, "binary", "", "rubato binary for the daemons of the scene many (default: this one)")
 	f.StringSliceVar(&o.Only, "only", nil,
-		"run only these scenes: "+strings.Join(bench.EdgeScenes(), ", ")+" (default: all but many)")
+		"run only these scenes: "+strings.Join(bench.EdgeScenes(), ", ")+" (default: all but many and late)")
 	complete(cmd, "only", bench.EdgeScenes()...)
 	f.StringVar(&o.Functions, "functions", builtFunctions(),
 		"directory of built example functions; if empty, the built-in ones are used")

@@ -15,16 +15,26 @@ import (
 
 // All contenders get the same calls, and only forwarded inputs cross the links.
 func TestCompatBenchEdgeMany(t *testing.T) {
+	linkMB := benchSlowSites(t, "many", "15s", 3)
+	if edgeOnly, hubOnly := linkMB[0], linkMB[1]; edgeOnly >= hubOnly {
+		t.Errorf("MB on links: %v", linkMB)
+	}
+}
+
+func TestCompatBenchEdgeLate(t *testing.T) { benchSlowSites(t, "late", "3s", 4) }
+
+func benchSlowSites(t *testing.T, scene, duration string, contenders int) (linkMB []float64) {
 	if os.Geteuid() != 0 {
 		needtest.Lacks(t, os.ErrPermission)
 	}
 	rubato := progtest.WithoutRace(t, "cmd/rubato")
-	cmd := exec.CommandContext(t.Context(), rubato, "bench", "edge", "--only", "many", "--binary", rubato,
-		"--functions", "", "--warmup", "0s", "--duration", "15s", "-o", "json")
+	cmd := exec.CommandContext(t.Context(), rubato, "bench", "edge", "--only", scene, "--binary", rubato,
+		"--functions", "", "--warmup", "0s", "--duration", duration, "-o", "json")
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	var res bench.EdgeResult
-	if err != nil || json.Unmarshal(out, &res) != nil || len(res.Scenes) != 1 || len(res.Scenes[0].Contenders) != 3 {
+	if err != nil || json.Unmarshal(out, &res) != nil || len(res.Scenes) != 1 ||
+		len(res.Scenes[0].Contenders) != contenders {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	s := res.Scenes[0]
@@ -33,7 +43,5 @@ func TestCompatBenchEdgeMany(t *testing.T) {
 			t.Errorf("%+v: %v", c, res.Notes)
 		}
 	}
-	if edgeOnly, hubOnly := s.LinkMB[0], s.LinkMB[1]; edgeOnly >= hubOnly {
-		t.Errorf("MB on links: %v", s.LinkMB)
-	}
+	return s.LinkMB
 }

@@ -15,7 +15,7 @@ import (
 
 // EdgeOptions configure Edge.
 type EdgeOptions struct {
-	Only      []string // of EdgeScenes; empty means all but ManyScene
+	Only      []string // of EdgeScenes; empty means all without HasSmallSites
 	Binary    string   // the daemons of ManyScene; this program if empty
 	Functions string   // see Testbed.Functions
 	// Duration is the measured time of each run, after WarmUp.
@@ -65,7 +65,7 @@ func Edge(ctx context.Context, o EdgeOptions) (*EdgeResult, error) {
 	}
 	r := &EdgeResult{Report: Report{Bench: "edge", Env: Environment()}}
 	scenes := slices.DeleteFunc(edgeScenes(), func(s edgeScene) bool {
-		return (len(o.Only) > 0 || s.name == ManyScene) && !slices.Contains(o.Only, s.name)
+		return (len(o.Only) > 0 || HasSmallSites(s.name)) && !slices.Contains(o.Only, s.name)
 	})
 	for i, s := range scenes {
 		calls, linkMB := make([][]Call, len(s.contenders())), make([]float64, len(s.contenders()))
@@ -88,7 +88,7 @@ func Edge(ctx context.Context, o EdgeOptions) (*EdgeResult, error) {
 		r.add(&s, calls, linkMB)
 	}
 	r.Note("Bars are mean latencies, including failed calls. A side with over 1 %% of failures is not the better one.")
-	if scenes[0].name == ManyScene {
+	if HasSmallSites(scenes[0].name) {
 		return r, nil
 	}
 	r.Note("By hand, large bodies stay at the site, and all calls do from %v after an outage begins "+
@@ -98,6 +98,9 @@ func Edge(ctx context.Context, o EdgeOptions) (*EdgeResult, error) {
 }
 
 func (o *EdgeOptions) runOnce(ctx context.Context, s *edgeScene, seed uint64, progress func(float64)) (edgeRun, error) {
+	if s.name == LateScene {
+		return o.runLate(ctx, seed, progress)
+	}
 	if s.name == ManyScene {
 		t := manyTrial{EdgeOptions: o, progress: progress}
 		return t.run(ctx, seed)
@@ -129,7 +132,7 @@ func (r *EdgeResult) add(s *edgeScene, calls [][]Call, linkMB []float64) {
 		c.Contenders[hub].MeanMs < c.Contenders[side].MeanMs {
 		side = hub
 	}
-	for _, rival := range []int{slices.Index(names, byHand), side} {
+	for _, rival := range []int{slices.Index(names, byHand), slices.Index(names, noSharing), side} {
 		if rival >= 0 && len(own) >= batches {
 			d, half := difference(own, calls[rival])
 			c.Differences = append(c.Differences, EdgeDifference{names[rival], d, d - half, d + half})
@@ -161,7 +164,7 @@ func (r *EdgeResult) WriteText(w io.Writer) error {
 		}
 		var traffic []string
 		for i, mb := range s.LinkMB {
-			traffic = append(traffic, fmt.Sprintf("%s %.0f", s.Contenders[i].Name, mb))
+			traffic = append(traffic, fmt.Sprintf("%s %.2f", s.Contenders[i].Name, mb))
 		}
 		fmt.Fprintf(out, "     MB on links, with the warm-up: %s\n\n", strings.Join(traffic, ", "))
 	}

@@ -30,7 +30,8 @@ const (
 // manyTrial is one run of ManyScene. The daemons are processes, and each contender has its own sites and links.
 type manyTrial struct {
 	*EdgeOptions
-	progress func(share float64)
+	progress  func(share float64)
+	noSharing bool
 
 	cgroups quota.Cgroups
 	client  Client       // with the gateways of the sites
@@ -39,21 +40,21 @@ type manyTrial struct {
 }
 
 func (t *manyTrial) run(ctx context.Context, seed uint64) (_ edgeRun, err error) {
-	t.client.hc = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns}}
 	defer func() { err = errors.Join(err, t.stop(ctx)) }()
 	loads := manyLoads()
-	if err := t.start(ctx, loads); err != nil {
+	var sites []string
+	for _, name := range manyContenders() {
+		sites = append(sites, manySitesOf(name)...)
+	}
+	if err := t.start(ctx, sites, loads); err != nil {
 		return edgeRun{}, err
 	}
 	arrivals, err := t.prepare(ctx, planMany(rand.New(rand.NewPCG(seed, 0)), t.WarmUp+t.Duration), loads)
 	if err != nil {
 		return edgeRun{}, err
 	}
-	for _, l := range t.links {
-		l.SetShape(edgeLink(manyMbps))
-	}
 	before, linkMB := ReadCPU(), meterLinks(t.links, manySites)
-	calls := t.client.Replay(ctx, arrivals, func(done int) { t.progress(float64(done) / float64(len(arrivals))) })
+	calls := t.replay(ctx, arrivals)
 	if ctx.Err() != nil {
 		return edgeRun{}, context.Cause(ctx)
 	}
@@ -69,12 +70,17 @@ func (t *manyTrial) run(ctx context.Context, seed uint64) (_ edgeRun, err error)
 	return run, nil
 }
 
-// start starts the hub and the sites. When it returns, all have the functions, and none has run them.
-func (t *manyTrial) start(ctx context.Context, loads []*Load) error {
-	var sites []string
-	for _, name := range manyContenders() {
-		sites = append(sites, manySitesOf(name)...)
+// replay slows the links down, and sends the calls.
+func (t *manyTrial) replay(ctx context.Context, arrivals []Arrival) []Call {
+	for _, l := range t.links {
+		l.SetShape(edgeLink(manyMbps))
 	}
+	return t.client.Replay(ctx, arrivals, func(done int) { t.progress(float64(done) / float64(len(arrivals))) })
+}
+
+// start starts the hub and the sites. When it returns, all have the functions, and none has run them.
+func (t *manyTrial) start(ctx context.Context, sites []string, loads []*Load) error {
+	t.client.hc = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns}}
 	port, err := freeport.Port()
 	if err != nil {
 		return err
@@ -129,9 +135,13 @@ func (t *manyTrial) startPlace(ctx context.Context, cfg servers.Config, cgroup s
 			return "", err
 		}
 	}
+	more := ""
+	if t.noSharing {
+		more = ", scheduler: {forward_by_proofs: false}"
+	}
 	leader, err := p.daemon(ctx, "zone", zone+"-s1", fmt.Sprintf(
-		"site: %q\nzone: {zone: %s, tier: %s, name: s1, dir: %q}\netcd: {endpoints: [%q]}\ngateway: {auth: \"off\"}",
-		site, zone, tier, filepath.Join(p.dir, "s1"), p.etcdURL))
+		"site: %q\nzone: {zone: %s, tier: %s, name: s1, dir: %q%s}\netcd: {endpoints: [%q]}\ngateway: {auth: \"off\"}",
+		site, zone, tier, filepath.Join(p.dir, "s1"), more, p.etcdURL))
 	if err != nil {
 		return "", err
 	}

@@ -32,7 +32,13 @@ type edgeScene struct {
 	draw   func(*rand.Rand) edgeRequest
 }
 
+// HasSmallSites reports whether a scene of Edge needs root, and runs only alone and for ManyPhase.
+func HasSmallSites(scene string) bool { return scene == ManyScene || scene == LateScene }
+
 func (s *edgeScene) contenders() []string {
+	if s.name == LateScene {
+		return lateContenders()
+	}
 	if s.name == ManyScene {
 		return manyContenders()
 	}
@@ -90,7 +96,7 @@ func edgeScenes() []edgeScene {
 	}, {
 		name: "cut", about: "requests of 100 KB, 20 Mbit/s, but no link for a quarter of the time",
 		perS: edgeCallsPerS, mbps: 20, draw: image, outage: func(r *relay.Relay) { r.Cut(true) },
-	}, manyScene()}
+	}, manyScene(), lateScene()}
 }
 
 // EdgeScenes returns the names of the scenes of Edge.

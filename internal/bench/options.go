@@ -50,7 +50,9 @@ func (o *EdgeOptions) Validate() error {
 		v.Require(slices.Contains(EdgeScenes(), s), "scene %.60q: want %s", s, strings.Join(EdgeScenes(), ", "))
 	}
 	many := slices.Contains(o.Only, ManyScene)
-	v.Require(!many || len(o.Only) == 1, "the scene %s has its own durations: run it alone", ManyScene)
+	for _, name := range o.Only {
+		v.Require(!HasSmallSites(name) || len(o.Only) == 1, "the scene %s has its own durations: run it alone", name)
+	}
 	v.Require(many || o.Binary == "", "only the scene %s can run another binary", ManyScene)
 	return v.Err()
 }
