@@ -108,7 +108,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		invoker: deps.Invoker, finder: finder, zone: deps.Zone, admin: deps.Admin, admission: admission, objects: objects,
 		results: deps.Results, pacer: pacer, log: deps.Log, tracer: deps.Tracer, metrics: metrics, byFunction: byFunction,
 		sketchers: sketchers{finder: finder, by: map[functionName]*sketcher{}}, recorder: recorder,
-		findCall: deps.FindCall,
+		findCall: deps.FindCall, writes: newWriteGate(),
 	}
 	models := &models{cfg.Models, finder, deps.Zone, deps.Admin}
 	g := &Gateway{

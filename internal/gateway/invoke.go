@@ -15,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/fair"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -23,6 +24,7 @@ import (
 // Calls runs the invocations of all APIs.
 type Calls struct {
 	invoker   Invoker
+	writes    *fair.Gate
 	findCall  func(context.Context, admin.CallLookup) (*wire.Response, error) // see Deps
 	finder    Finder
 	zone      string
@@ -259,9 +261,18 @@ func (s *Calls) run(
 	return a, nil
 }
 
+// newWriteGate bounds the writes of asynchronous calls. A write that times out in a backlog may still be stored, so its
+// caller's retry would run the call twice. The excess therefore waits unwritten, for longer than JetStream's election.
+func newWriteGate() *fair.Gate {
+	return &fair.Gate{Least: 16, Target: 500 * time.Millisecond, MaxWait: 15 * time.Second}
+}
+
 // queue stores an asynchronous call.
-func (s *Calls) queue(ctx context.Context, inv *api.Invocation) error {
-	err := s.invoker.InvokeAsync(ctx, inv)
+func (s *Calls) queue(ctx context.Context, inv *api.Invocation) (err error) {
+	admitted := s.writes.Do(ctx, inv.Tenant, func() { err = s.invoker.InvokeAsync(ctx, inv) })
+	if !admitted {
+		err = fmt.Errorf("%w: asynchronous calls arrive faster than the queue can store them", api.ErrOverloaded)
+	}
 	if err == nil {
 		s.endSpan(ctx, inv, nil)
 		return nil
