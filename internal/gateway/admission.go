@@ -20,6 +20,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/author"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/internal/base/fair"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 )
@@ -55,6 +56,7 @@ type Admission struct {
 	failures *rate.Limiter // of logHidden
 	recorder *recorder
 	limits   *TenantLimits
+	idOwner  string // see newRequestID
 
 	total     load
 	tenants   sync.Map // tenant -> *load
@@ -83,11 +85,16 @@ func (a *Admission) load(tenant string) *load {
 	return n.(*load)
 }
 
-// newRequestID gives a request its id, and sets it in the response.
-func newRequestID(w http.ResponseWriter, r *http.Request) string {
-	id := newULID()
-	if c := nestedOf(r); c != nil {
+// newRequestID gives a request its id, and sets it in the response. In a region, it has the mark of an owner, so that
+// a poll at any other zone knows which one to ask.
+func newRequestID(w http.ResponseWriter, r *http.Request, owner string) (id string) {
+	switch c := nestedOf(r); {
+	case c != nil:
 		id = c.requestID
+	case owner != "":
+		id = newMarkedID(owner)
+	default:
+		id = newULID()
 	}
 	w.Header().Set("X-Request-Id", id)
 	return id
@@ -95,6 +102,11 @@ func newRequestID(w http.ResponseWriter, r *http.Request) string {
 
 // idEntropy makes IDs unpredictable, unlike the library's default. A joined site sees some of them.
 var idEntropy = &ulid.LockedMonotonicReader{MonotonicReader: ulid.Monotonic(rand.Reader, 0)}
+
+// newMarkedID draws the random part again: ULIDs of one millisecond differ only where the mark goes.
+func newMarkedID(owner string) string {
+	return callid.Mark(callid.Derive(newULID(), rand.Text()), owner)
+}
 
 // newULID returns one in lower case.
 func newULID() string {
@@ -112,7 +124,7 @@ func (a *Admission) Handler(p Protocol, h HandlerFunc) http.Handler {
 }
 
 func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h HandlerFunc) {
-	id, began := newRequestID(w, r), time.Now()
+	id, began := newRequestID(w, r, a.idOwner), time.Now()
 	defer func() {
 		v := recover()
 		if v == http.ErrAbortHandler {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
@@ -99,6 +100,9 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		maxInFlight: cfg.MaxInFlight, maxTenantInFlight: cfg.MaxTenantInFlight, maxBytes: cfg.MaxBodyBytes,
 		auth: auth, report: deps.Admin.Rejected, recorder: recorder, gauge: metrics.inFlight, log: deps.Log,
 		failures: rate.NewLimiter(loggedFailuresPerSecond, loggedFailuresBurst), limits: limits,
+	}
+	if deps.Place.IsRegion() {
+		admission.idOwner = callid.ZoneOwner(deps.Zone)
 	}
 	objects := &Objects{
 		store: deps.Objects, linked: deps.Linked, space: deps.CheckSpace, maxBytes: cfg.MaxObjectBytes, pacer: pacer,

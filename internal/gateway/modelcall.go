@@ -41,7 +41,7 @@ func (o *modelRoutes) preflight(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	dialectOf(r.URL.Path).writeError(w, newRequestID(w, r), fmt.Errorf(
+	dialectOf(r.URL.Path).writeError(w, newRequestID(w, r, ""), fmt.Errorf(
 		"%w: the origin %.100q is not in the setting models.origins (for rubato up: --model-origins)", ErrForbidden, origin))
 }
 

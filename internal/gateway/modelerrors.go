@@ -44,7 +44,7 @@ func writeRouteError(w http.ResponseWriter, r *http.Request, err error) {
 		write = dialectOf(r.URL.Path).writeError
 		err = fmt.Errorf("%w. For models there are GET /v1/models, and POST %s", err, strings.Join(api.ModelPaths, ", "))
 	}
-	write(w, newRequestID(w, r), err)
+	write(w, newRequestID(w, r, ""), err)
 }
 
 // modelFailure is an error of a model route.

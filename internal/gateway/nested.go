@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -64,8 +63,7 @@ func (g *Gateway) ServeNestedAPI(ctx context.Context, m *wire.NestedRequest, via
 			Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1, Parent: parentOf(m),
 			Credential: "function " + m.Function,
 		},
-		// ULIDs may differ only in what Mark replaces.
-		requestID: callid.Mark(callid.Derive(newULID(), rand.Text()), m.Function),
+		requestID: newMarkedID(m.Function),
 	}
 	earlier := handover.FromContext(ctx).Earlier()
 	if earlier != nil {

@@ -17,7 +17,7 @@ const publicHostRoute = "GET /v1/public-host"
 var errNoPublicHost = fmt.Errorf("%w: no public function has this host name", api.ErrNotFound)
 
 func (u *functionURLs) servePublicHost(w http.ResponseWriter, r *http.Request) {
-	id, name := newRequestID(w, r), r.URL.Query().Get("domain")
+	id, name := newRequestID(w, r, ""), r.URL.Query().Get("domain")
 	switch err := u.finder.Ready(); {
 	case name == "":
 		writeError(w, id, fmt.Errorf("%w: want a host name in the query, like ?domain=shop.fn.example.com", api.ErrInvalid))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/fair"
 	"github.com/rubato-faas/rubato/internal/base/nearest"
 	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
@@ -146,8 +147,23 @@ func (d *Daemon) FindCall(ctx context.Context, lookup admin.CallLookup) (*wire.R
 	return response, err
 }
 
+// newSearchGate bounds the lookups that all zones get at once. NATS has one queue of 10,000 JetStream requests, and
+// drops all of them when it is full.
+func newSearchGate() *fair.Gate { return &fair.Gate{Least: 16, MaxWait: time.Second} }
+
 // findCall serves admin.QueryFindCall.
-func (q *queries) findCall(ctx context.Context, lookup admin.CallLookup) ([]byte, error) {
+func (q *queries) findCall(ctx context.Context, lookup admin.CallLookup) (response []byte, err error) {
+	if lookup.Names(q.cfg.Zone) {
+		return q.lookUpCall(ctx, lookup)
+	}
+	admitted := q.searches.Do(ctx, lookup.Tenant, func() { response, err = q.lookUpCall(ctx, lookup) })
+	if !admitted {
+		err = fmt.Errorf("%w: too many polls search all zones: poll less often, or at the call's zone", api.ErrOverloaded)
+	}
+	return response, err
+}
+
+func (q *queries) lookUpCall(ctx context.Context, lookup admin.CallLookup) ([]byte, error) {
 	if api.CheckName("tenant", lookup.Tenant) != nil || strings.ContainsAny(lookup.ID, ".*> \t\r\n") {
 		return nil, fmt.Errorf("%w: want a tenant and the ID of a call", api.ErrInvalid) // both become part of a subject
 	}

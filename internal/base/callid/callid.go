@@ -44,6 +44,10 @@ func Mark(id, owner string) string {
 // Marked reports whether Mark has made id for this owner.
 func Marked(id, owner string) bool { return len(id) == idLen && Mark(id, owner) == id }
 
+// ZoneOwner is the owner that marks the IDs of a zone's calls. No function can have this name, which matters because a
+// function may poll the calls that have its mark.
+func ZoneOwner(zone string) string { return "zone/" + zone }
+
 // Again returns a copy of a call that runs although the call has run: nodes remember results by ID, and schedulers by
 // idempotency key. Calls that shared a key still share one.
 func Again(inv *api.Invocation, purpose string) *api.Invocation {
