@@ -151,3 +151,6 @@ func ZoneScheduleDeltaKey(zone string) string { return "z/" + zone + "/schedule-
 
 // SurveyKey is looked up in the buckets of regions, to measure round trips. It does not exist.
 const SurveyKey = "survey"
+
+// CopyClaimKey names the zone that copies the object with this key from the hub.
+func CopyClaimKey(key string) string { return "copying/" + api.SHA256([]byte(key)) }

@@ -106,6 +106,8 @@ type Cache struct {
 	// backup.
 	since uint64
 	view  uint64 // see wire.CatalogPull; 0 except at a joined site
+	// listed has artifacts that the site had at the beginning of an incomplete first pull.
+	listed map[string]bool
 	// unsaved are the changes of access in the pages of an incomplete pull.
 	unsaved   []api.Resource
 	accessSum catalog.AccessSum // of the Index
@@ -132,7 +134,7 @@ func New(cfg Config, deps Deps) *Cache {
 		c.file.promptBytes = promptAtSite
 	}
 	c.artifacts = newArtifacts(&c.deps, c.artifactsInUse)
-	c.copier = newCopier(&c.deps, func() bool { return !c.isLoaded() || deps.Leads() })
+	c.copier = newCopier(&c.deps, cfg.Zone, func() bool { return !c.isLoaded() || deps.Leads() })
 	return c
 }
 
@@ -289,6 +291,7 @@ func (c *Cache) idle(ctx context.Context, interval, warn <-chan time.Time) bool 
 // pullAll fetches all changes. In a new cluster there are none, and the empty catalog counts as loaded.
 func (c *Cache) pullAll(ctx context.Context) (err error) {
 	started := time.Now()
+	defer func() { c.listed = nil }()
 	for more := true; more; {
 		if more, err = c.pull(ctx); err != nil {
 			return err

@@ -12,13 +12,16 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
 const (
 	// copyRetryDelay is the delay after an attempt to copy has failed.
 	copyRetryDelay = time.Second
-	// lookupInterval is how often an artifact is looked up while somebody else copies it.
-	lookupInterval = 100 * time.Millisecond
+	// lookupInterval is how often an artifact is looked up at first while somebody else copies it. The interval grows
+	// up to maxLookupInterval.
+	lookupInterval    = 100 * time.Millisecond
+	maxLookupInterval = time.Second
 	// prefetchLease is how long a copy for a start check continues after the check has last asked for it.
 	prefetchLease = 30 * time.Second
 	// The oldest maxLogged pending functions are logged after each logInterval.
@@ -38,6 +41,7 @@ func sizeClass(bytes int64) int { return min(bits.Len64(uint64(bytes)>>17)/3, si
 // however many of them need it, and only as long as one does.
 type copier struct {
 	deps *Deps
+	zone string
 	// active reports whether this scheduler copies. Otherwise it waits for the leader's copy, which saves bandwidth.
 	active func() bool
 	lanes  [sizeClasses]chan struct{} // semaphores
@@ -63,9 +67,9 @@ type artifactCopy struct {
 	err    error // of the last attempt
 }
 
-func newCopier(deps *Deps, active func() bool) *copier {
+func newCopier(deps *Deps, zone string, active func() bool) *copier {
 	c := &copier{
-		deps: deps, active: active, finished: make(chan *artifactCopy),
+		deps: deps, zone: zone, active: active, finished: make(chan *artifactCopy),
 		pending: map[string]*pendingChange{}, running: map[string]*artifactCopy{},
 	}
 	for i := range c.lanes {
@@ -171,8 +175,12 @@ func (c *copier) complete(a *artifactCopy) (changes []*pendingChange) {
 // of attempts however many artifacts are missing.
 func (c *copier) run(ctx context.Context, a *artifactCopy) {
 	lane := c.lanes[sizeClass(a.bytes)]
+	turn := &claim{deps: c.deps, key: objectstore.CopyClaimKey(a.key), zone: c.zone}
+	defer turn.release(ctx)
+	wait := lookupInterval
 	for ctx.Err() == nil && tasks.Send(ctx, lane, struct{}{}) {
-		pause := c.attempt(ctx, a)
+		pause := c.attempt(ctx, a, turn, wait)
+		wait = min(wait+wait/20, maxLookupInterval)
 		tasks.Sleep(ctx, pause)
 		<-lane
 		if pause == 0 {
@@ -182,20 +190,37 @@ func (c *copier) run(ctx context.Context, a *artifactCopy) {
 	}
 }
 
-// attempt returns the pause before the next attempt, or 0 if none is needed.
-func (c *copier) attempt(ctx context.Context, a *artifactCopy) time.Duration {
+// attempt returns the pause before the next attempt, or 0 if none is needed. It is wait if somebody else copies.
+func (c *copier) attempt(ctx context.Context, a *artifactCopy, turn *claim, wait time.Duration) time.Duration {
 	report := func(copied int64, err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		a.copied, a.err = copied, err
 	}
-	if !c.active() {
-		if _, err := c.deps.Objects.Stat(ctx, a.key); err != nil {
-			return lookupInterval
-		}
+	if _, err := c.deps.Objects.Stat(ctx, a.key); err == nil {
 		return 0
 	}
+	copies := c.active() && turn.acquire(ctx)
+	if !copies {
+		return wait
+	}
+	ctx, stop := context.WithCancel(ctx)
+	var keeper sync.WaitGroup
+	keeper.Go(func() {
+		defer stop()
+		turn.keep(ctx, func() int64 {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return a.copied
+		})
+	})
 	err := c.deps.Fetch(ctx, a.key, report)
+	stop()
+	keeper.Wait()
+	if !turn.held {
+		report(0, nil)
+		return wait
+	}
 	if errors.Is(err, api.ErrNotFound) {
 		c.mu.Lock()
 		functions := slices.Sorted(maps.Keys(a.users))

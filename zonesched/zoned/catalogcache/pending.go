@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -84,10 +85,13 @@ func (c *Cache) missingArtifacts(ctx context.Context, ch *wire.CatalogChanges) (
 	if c.deps.Fetch == nil {
 		return nil, nil
 	}
+	if c.firstPull.IsZero() && c.listed == nil && len(ch.Functions) >= minListed {
+		c.listArtifacts(ctx, ch.More)
+	}
 	missing := map[string]map[string]int64{}
 	for i := range ch.Functions {
 		f := &ch.Functions[i]
-		sizes, err := c.missingOf(ctx, f, ch.Published[f.ID()])
+		sizes, err := c.missingOf(ctx, f, ch.Published[f.ID()], c.listed)
 		if err != nil {
 			return nil, err
 		}
@@ -96,9 +100,32 @@ func (c *Cache) missingArtifacts(ctx context.Context, ch *wire.CatalogChanges) (
 	return missing, nil
 }
 
-// missingOf is artifactsOf without those that the site has.
-func (c *Cache) missingOf(ctx context.Context, f *api.Function, p api.Published) (map[string]int64, error) {
+// minListed is from how many functions on a scheduler that starts lists their artifacts, instead of looking up each.
+const minListed = 8
+
+// listArtifacts sets c.listed. A listing reads the whole bucket, which may have millions of other objects. So it gets
+// about the time that the lookups would take, and what it has not found by then is looked up.
+func (c *Cache) listArtifacts(ctx context.Context, severalPages bool) {
+	timeout := 250 * time.Millisecond
+	if severalPages {
+		timeout = requestTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	c.listed = map[string]bool{}
+	_ = c.deps.Objects.Each(ctx, "t/", func(info objectstore.Info) {
+		if objectstore.IsArtifact(info.Key) {
+			c.listed[info.Key] = true
+		}
+	})
+}
+
+// missingOf is artifactsOf without those that the site has. The listed ones need no lookup.
+func (c *Cache) missingOf(
+	ctx context.Context, f *api.Function, p api.Published, listed map[string]bool,
+) (map[string]int64, error) {
 	sizes := artifactsOf(f, p)
+	maps.DeleteFunc(sizes, func(key string, _ int64) bool { return listed[key] })
 	for key := range sizes {
 		if _, err := c.deps.Objects.Stat(ctx, key); err == nil {
 			delete(sizes, key)
@@ -115,7 +142,7 @@ func (c *Cache) Prefetch(ctx context.Context, f *api.Function) error {
 	if c.deps.Fetch == nil {
 		return nil
 	}
-	missing, err := c.missingOf(ctx, f, api.Published{})
+	missing, err := c.missingOf(ctx, f, api.Published{}, nil)
 	for key, bytes := range missing {
 		c.copier.prefetch(key, bytes)
 	}
@@ -123,7 +150,7 @@ func (c *Cache) Prefetch(ctx context.Context, f *api.Function) error {
 		if !tasks.Sleep(ctx, lookupInterval) {
 			return ctx.Err()
 		}
-		missing, err = c.missingOf(ctx, f, api.Published{})
+		missing, err = c.missingOf(ctx, f, api.Published{}, nil)
 	}
 	return err
 }
