@@ -100,6 +100,12 @@ func (z *zone) Functions(string) []api.Function {
 	return []api.Function{f}
 }
 
+func (z *zone) EachFunction(yield func(string, *api.Function) bool) {
+	if f, ok := z.Function("default/echo"); ok {
+		yield(f.ID(), &f)
+	}
+}
+
 func (z *zone) DeployIf(_ context.Context, f api.Function, _ *int, _ *api.Precondition, _ string) (uint64, error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()

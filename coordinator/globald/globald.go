@@ -261,7 +261,9 @@ func (d *Daemon) healthCheck() *wire.HealthCheck {
 		c = *d.deps.HealthCheck()
 	}
 	if d.Leads() {
-		c.Remarks = append(d.inspector.remarks(), c.Remarks...)
+		var used catalog.Usage
+		_ = d.self.raft.ReadStale(func(c *catalog.Catalog) { used = c.Usage("") }) // catalogChanged logs the error
+		c.Remarks = slices.Concat(d.inspector.remarks(), capacityRemarks(used), c.Remarks)
 	}
 	c.LogVersion, c.LimitsNames = catalog.LogVersion, d.cfg.NamesPerFunction > 0
 	d.self.checkHubKey(&c)

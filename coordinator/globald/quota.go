@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
 	"github.com/rubato-faas/rubato/internal/base/fair"
@@ -81,4 +82,20 @@ func (q *quota) reserve(raft *raftlog.Log, cmd *catalog.Command) (release func()
 			delete(q.pending, tenant)
 		}
 	}, nil
+}
+
+// capacityRemarks warns when three quarters of a limit of the catalog are in use. From seven eighths on, the largest
+// tenant is rejected.
+func capacityRemarks(used catalog.Usage) (remarks []wire.Remark) {
+	check := func(n, limit int, what, fix string) {
+		if 4*n >= 3*limit {
+			problem := fmt.Sprintf("the catalog is nearly full: it has %d of %d %s", n, limit, what)
+			remarks = append(remarks, wire.Remark{Problem: problem, Fix: fix})
+		}
+	}
+	const remove = "Delete unused functions and published versions, or move tenants to another cluster."
+	check(used.Versions, catalog.MaxVersions, "function versions", remove)
+	check(used.Bytes, catalog.MaxCatalogBytes, "bytes of settings", remove)
+	check(used.Names, catalog.MaxFunctions, "names", "Deleted names still count, so use earlier names again.")
+	return remarks
 }

@@ -740,6 +740,14 @@ paths:
           in: query
           description: 'Operators only: list all tenants'' functions, without `env`.'
           schema: {type: string, enum: ['1']}
+        - name: limit
+          in: query
+          description: The size of a page. A shorter page is the last one. By default, all functions are listed.
+          schema: {type: integer, minimum: 1}
+        - name: after
+          in: query
+          description: The name of the previous page's last function; with `all`, as TENANT/NAME.
+          schema: {type: string}
       responses:
         '200':
           description: The newest version of each function.

@@ -26,14 +26,19 @@ import (
 
 // linkedSite is a site with its client, and its link to the hub.
 type linkedSite struct {
-	cluster *daemons.Cluster
+	hub, cluster *daemons.Cluster
 	*client.Client
 	link  *relay.Relay
 	local objectstore.Store // the site's own bucket
 }
 
 // upRegions starts a control plane, and a region for each name. Only "shop" is an edge site.
-func upRegions(t *testing.T, names ...string) (sites []linkedSite) {
+func upRegions(t *testing.T, names ...string) []linkedSite {
+	t.Helper()
+	return upRegionsWith(t, func(*daemons.Options) {}, names...)
+}
+
+func upRegionsWith(t *testing.T, configure func(*daemons.Options), names ...string) (sites []linkedSite) {
 	t.Helper()
 	port, err := freeport.Port()
 	must(t, err)
@@ -45,7 +50,7 @@ func upRegions(t *testing.T, names ...string) (sites []linkedSite) {
 		cl := startCluster(t.Context(), t, o)
 		return cl
 	}
-	start("control", api.SiteControl, func(o *daemons.Options) { o.Nodes, o.Coordinators, o.Leaves = 0, 1, port })
+	hub := start("control", api.SiteControl, func(o *daemons.Options) { o.Nodes, o.Coordinators, o.Leaves = 0, 1, port })
 	for _, name := range names {
 		ln, err := freeport.Listen()
 		must(t, err)
@@ -61,10 +66,11 @@ func upRegions(t *testing.T, names ...string) (sites []linkedSite) {
 				return d
 			}
 			o.Nodes, o.Coordinators, o.Site, o.Hub.Addresses = 1, 0, name, []string{link.Addr()}
+			configure(o)
 		})
 		c, err := client.New(cl.GatewayURLs())
 		must(t, err)
-		sites = append(sites, linkedSite{cl, c, link, local})
+		sites = append(sites, linkedSite{hub, cl, c, link, local})
 	}
 	return sites
 }

@@ -219,9 +219,29 @@ func (c *functionCounts) observeAttempt(a *wire.Response) {
 	}
 }
 
+// trackable returns all functions if they fit into the metrics. Otherwise it returns enough of them to show that, and
+// the tracked ones.
+func (s *Calls) trackable() (deployed []api.Function) {
+	for _, f := range s.finder.EachFunction {
+		deployed = append(deployed, *f)
+		if len(deployed) == maxTracked {
+			break
+		}
+	}
+	if len(deployed) < maxTracked {
+		return deployed
+	}
+	for name := range *s.byFunction.known.Load() {
+		if f, exists := s.finder.Function(name.tenant + "/" + name.name); exists {
+			deployed = append(deployed, f)
+		}
+	}
+	return deployed
+}
+
 // serveMetrics serves GET /v1/metrics.
 func (s *Calls) serveMetrics(w http.ResponseWriter, r *http.Request, _ Caller) error {
-	s.byFunction.reconcile(time.Now(), s.finder.Functions(""))
+	s.byFunction.reconcile(time.Now(), s.trackable())
 	conn := http.NewResponseController(w) // a test's httptest.ResponseRecorder has no deadlines
 	_ = conn.SetWriteDeadline(time.Now().Add(s.pacer.Grace))
 	s.byFunction.handler.ServeHTTP(w, r)

@@ -31,6 +31,8 @@ type Catalog interface {
 	// Function finds the current version of a function. Functions lists a tenant's functions, or with "" all.
 	Function(id string) (api.Function, bool)
 	Functions(tenant string) []api.Function
+	// EachFunction yields all functions with their ids, in any order and without copies.
+	EachFunction(yield func(string, *api.Function) bool)
 	// Published returns the published versions and the aliases of a function.
 	Published(id string) api.Published
 	// SketchSecret is the same on all gateways of a cluster, or "" while it is not known. Never show it.

@@ -100,6 +100,15 @@ func (z *Zone) Function(id string) (api.Function, bool) {
 	return f, ok
 }
 
+// EachFunction implements gateway.Catalog.
+func (z *Zone) EachFunction(yield func(string, *api.Function) bool) {
+	for _, f := range z.Functions("") {
+		if !yield(f.ID(), &f) {
+			return
+		}
+	}
+}
+
 // Functions implements gateway.Catalog.
 func (z *Zone) Functions(tenant string) []api.Function {
 	z.Mu.Lock()

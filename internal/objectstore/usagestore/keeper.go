@@ -50,6 +50,7 @@ type Keeper struct {
 	term     context.Context
 	epoch    api.Epoch
 	warnings rate.Sometimes
+	opened   sync.Map // has each meter.Month whose ledger this keeper has written
 	// busy has an element while books is in use. Reports wait for a write, but no call waits for a report.
 	busy   chan struct{}
 	books  map[meter.Month]*book
@@ -209,6 +210,7 @@ func (k *Keeper) open(ctx context.Context, now time.Time, month meter.Month, cre
 		return nil, err
 	}
 	k.books[month] = b
+	k.opened.Store(month, true)
 	return b, nil
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"strings"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -78,13 +77,18 @@ func (k *Keeper) sample(ctx context.Context, now time.Time) error {
 func (k *Keeper) copyToHub() {
 	copied := map[string]string{} // digests by key
 	rounds := rate.NewLimiter(rate.Every(copyInterval), copyBurst)
+	var caughtUpIn meter.Month // a site's clock can jump to another month
 	tasks.Every(k.term, meter.SaveInterval, func() {
 		if rounds.Tokens() < 1 {
 			return
 		}
 		ctx, cancel := stall.WithTimeout(k.term, storeTimeout)
 		defer cancel()
-		n, err := k.copyChanged(ctx, copied)
+		now, _ := k.now()
+		n, err := k.copyChanged(ctx, copied, caughtUpIn == meter.MonthOf(now))
+		if err == nil {
+			caughtUpIn = meter.MonthOf(now)
+		}
 		if n > 0 {
 			rounds.Allow()
 		}
@@ -94,24 +98,30 @@ func (k *Keeper) copyToHub() {
 	})
 }
 
-// copyChanged returns the number of ledgers that it has copied.
-func (k *Keeper) copyChanged(ctx context.Context, copied map[string]string) (n int, err error) {
+// copyChanged returns the number of ledgers that it has copied. It looks up the ledgers by name, since a listing would
+// read those of all zones. Once the hub has caught up, only the months that this keeper has opened can change.
+func (k *Keeper) copyChanged(ctx context.Context, copied map[string]string, caughtUp bool) (n int, _ error) {
 	now, _ := k.now()
-	all, err := objectstore.List(ctx, k.Objects, prefix, maxObjects)
-	for _, i := range all {
-		month, p, ok := parseKey(i.Key)
-		own := ok && (p.Zone == k.Zone || p.Site == k.Site) && strings.HasSuffix(i.Key, "/"+live)
-		billable := !month.Expired(now) && month <= meter.MonthOf(now) // the hub would reject others, and so block the rest
-		if !own || !billable || copied[i.Key] == i.Digest {
+	for month := meter.MonthOf(now); !month.Expired(now); month = month.Plus(-1) { // the hub rejects other months
+		if _, opened := k.opened.Load(month); caughtUp && !opened {
 			continue
 		}
-		if err := k.copy(ctx, i); err != nil && !errors.Is(err, errUnreadable) {
-			return n, err
+		for _, place := range []meter.Place{{Site: k.Site}, {Zone: k.Zone}} {
+			i, err := k.Objects.Stat(ctx, keyAt(month, place, live))
+			if errors.Is(err, api.ErrNotFound) || err == nil && copied[i.Key] == i.Digest {
+				continue
+			}
+			if err == nil {
+				err = k.copy(ctx, i)
+			}
+			if err != nil && !errors.Is(err, errUnreadable) {
+				return n, err
+			}
+			copied[i.Key] = i.Digest
+			n++
 		}
-		copied[i.Key] = i.Digest
-		n++
 	}
-	return n, err
+	return n, nil
 }
 
 func (k *Keeper) copy(ctx context.Context, i objectstore.Info) error {

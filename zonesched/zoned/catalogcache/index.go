@@ -1,9 +1,9 @@
 package catalogcache
 
 import (
-	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -34,14 +34,22 @@ func (x *Index) Function(id string) (api.Function, bool) {
 
 // Functions returns a tenant's functions, or with "" all, sorted by ID.
 func (x *Index) Functions(tenant string) []api.Function {
-	out := []api.Function{}
-	for _, v := range x.functions.Range {
-		if f := v.(*api.Function); tenant == "" || f.Tenant == tenant {
-			out = append(out, *f)
+	byID := map[string]*api.Function{}
+	for id, f := range x.EachFunction {
+		if tenant == "" || f.Tenant == tenant {
+			byID[id] = f
 		}
 	}
-	slices.SortFunc(out, func(a, b api.Function) int { return cmp.Compare(a.ID(), b.ID()) })
+	out := make([]api.Function, 0, len(byID))
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		out = append(out, *byID[id])
+	}
 	return out
+}
+
+// EachFunction yields all functions with their IDs, in any order. The caller must not modify them.
+func (x *Index) EachFunction(yield func(string, *api.Function) bool) {
+	x.functions.Range(func(id, f any) bool { return yield(id.(string), f.(*api.Function)) })
 }
 
 // Published returns a function's published versions, aliases and controls.
