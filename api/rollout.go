@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Limits of a RolloutPlan.
@@ -79,8 +80,22 @@ type Rollout struct {
 	Plan    RolloutPlan `msgpack:"p" json:"plan"`
 }
 
+// Stalled reports whether the current wave has lasted an hour longer than its bake time.
+func (r *Rollout) Stalled(now time.Time) bool {
+	return now.Sub(time.UnixMilli(r.SinceMs+r.Plan.BakeMs)) > time.Hour
+}
+
 // Covers reports whether a zone runs the candidate.
 func (r *Rollout) Covers(zone string) bool { return r.Plan.WaveOf(zone) <= r.Wave }
+
+// RolloutEnd says how a rollout has ended.
+type RolloutEnd struct {
+	Candidate uint64 `json:"candidate"`
+	Aborted   bool   `json:"aborted"`
+	UnixMs    int64  `json:"unix_ms"`
+	// Detail has its last wave, and the reason for an abort.
+	Detail string `json:"detail"`
+}
 
 // ZoneRollout is what every zone knows of a rollout.
 type ZoneRollout struct {
@@ -121,6 +136,6 @@ func (s *RolloutStep) Validate() error {
 
 // RolloutInProgress returns the error for a deployment during a function's rollout.
 func RolloutInProgress(name string) error {
-	return fmt.Errorf("%w: a rollout of %s is in progress: continue it with rubato rollout %[2]s, or abort it with "+
-		"rubato rollback %[2]s", ErrExists, name)
+	return fmt.Errorf("%w: a rollout of %s is in progress: continue it with rubato rollout %[2]s, abort it with "+
+		"rubato rollout %[2]s --abort, or replace it by a deployment with --atomic", ErrExists, name)
 }

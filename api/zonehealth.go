@@ -38,12 +38,14 @@ func (m *DiskMark) IsCopyOf(earlier *DiskMark) bool {
 }
 
 // Runs counts the calls of one version that a zone has run, or has failed to run, wherever they arrived. It leaves out
-// canceled and throttled calls.
+// canceled and throttled calls. The counts of a version also leave out retries, which are no new evidence.
 type Runs struct {
 	Version uint64 `json:"version"`
 	Calls   uint64 `json:"calls"`
 	// Errors includes HTTP responses with a status of 500 or more.
 	Errors uint64 `json:"errors"`
+	// GivenUp counts the calls whose callers left while they ran. They are not among Calls.
+	GivenUp uint64 `json:"given_up,omitempty"`
 	// Recent has a bit for each of the last RecentRuns calls, which is 1 for an error. The lowest bit is the latest call.
 	Recent uint32 `json:"recent"`
 	// Timed counts the successful calls in a warm sandbox. LogMs and LogVariance describe the natural logarithm of their
@@ -116,6 +118,8 @@ type FunctionZones struct {
 	// Rollout is nil unless one is in progress. UnixMs is the present time on the clock of its SinceMs.
 	Rollout *Rollout `json:"rollout,omitempty"`
 	UnixMs  int64    `json:"unix_ms"`
+	// LastRollout is nil during a rollout, and if the audit log has none.
+	LastRollout *RolloutEnd `json:"last_rollout,omitempty"`
 	// Zones are those where it may run, in order of name.
 	Zones []ZoneVersion `json:"zones"`
 }

@@ -111,3 +111,16 @@ func TestFullZoneStopsALongAbandonedCall(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionCountsWhatCallersSaw(t *testing.T) {
+	w := finishing(t)
+	w.arrive(api.Invocation{Affinity: "k"})
+	w.toZone(&Event{Kind: EvCancel, ID: "c", Left: true})
+	w.end("c")
+	w.toZone(&Event{Kind: EvArrive, Call: &api.Invocation{ID: "r", Tenant: "t", Function: "f", Retry: true}})
+	w.end("r")
+	runs, all := w.view().Runs("t/f").Runs[0], w.view().AllRuns()
+	if runs.GivenUp != 1 || runs.Calls != 0 || all.Calls != 1 {
+		t.Errorf("the version has %+v, and the zone %+v", runs, all)
+	}
+}

@@ -46,13 +46,24 @@ func (z *zoneRuns) count(now time.Time, f *function, version uint64, inv *api.In
 		return
 	}
 	failed := a.Code != api.CodeOK || isServerError(f, inv, a)
-	runs := f.runs.of(version)
-	runs.Count(failed)
 	z.Count(failed)
 	if failed {
 		z.failedAt = now
-	} else if runMs := a.Timing.RunMs - a.Timing.BodyMs; a.Timing.InitMs == 0 && runMs > 0 {
+	}
+	if inv.Retry {
+		return
+	}
+	runs := f.runs.of(version)
+	runs.Count(failed)
+	if runMs := a.Timing.RunMs - a.Timing.BodyMs; !failed && a.Timing.InitMs == 0 && runMs > 0 {
 		runs.Time(math.Log(runMs))
+	}
+}
+
+// countGivenUp counts a running call if its caller has left. A version that hangs shows no other symptom.
+func (c *call) countGivenUp(a *wire.Response) {
+	if c.asSeen(a).Code == api.CodeCanceled && !c.inv.Async && !c.inv.Batch {
+		c.fn.runs.of(c.version).GivenUp++
 	}
 }
 

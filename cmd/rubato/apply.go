@@ -46,7 +46,7 @@ deploy", and path is its code. Paths are relative to the file.
 
 A top-level "variables" block declares names with their defaults, and ${NAME} in a value stands for one. A name
 without a default is required. --var and --var-file set them. A top-level "rollout" block can have the keys
-waves, bake and ignore-zone, which are the defaults of those flags.
+waves, bake, atomic, slow-margin and ignore-zone, which are the defaults of those flags.
 
 The command validates the file, prints its plan and, on a terminal, asks for confirmation. Settings that the
 file does not name are reset to their defaults. Nothing is deleted without --prune. After a failure, run it

@@ -66,7 +66,8 @@ func TestApplyHasAKeyForEveryFlag(t *testing.T) {
 	}
 	root := newRoot(func(string) string { return "" })
 	// A rollout covers the whole application, so its flags are no keys of a function.
-	notOfFunctions := []string{"reset", "waves", "bake", "wave-timeout", "ignore-zone"}
+	notOfFunctions := []string{"reset", "waves", "bake", "wave-timeout",
+		"atomic", "slow-margin", "ignore-zone"}
 	for _, c := range []struct {
 		command, section, argument string
 		keys                       map[string]any

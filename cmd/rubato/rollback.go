@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +27,8 @@ With --app, restore the application's functions, limits, schedules and sources a
 no files. It prints its plan and, on a terminal, asks for confirmation. If something cannot be restored, it says
 why and changes nothing. A second rollback has the same target as the first: to go forward, apply again.
 
-During a rollout in waves, both forms abort the rollout instead, and deploy nothing.
+During a rollout in waves, both forms abort the rollout instead, and deploy nothing. For an hour after an
+abort, they fail and change nothing, unless you have deployed since or use --to.
 
 Running calls complete on the version they started with. As with deploy, a version is started on a node before
 it receives calls, but a rollback fails only if the version starts in no zone. It names the zones that are offline.`,
@@ -43,7 +45,10 @@ it receives calls, but a rollback fails only if the version starts in no zone. I
 			switch err := d.FindRollout(cmd.Context(), cmp.Or(args...), app); {
 			case err != nil:
 				return err
-			case d.Rollout != nil && (to != 0 || o.dryRun):
+			case d.Rollout != nil && o.dryRun:
+				fmt.Fprintln(cmd.ErrOrStderr(), "a rollback would abort this rollout")
+				return showOutcome(cmd, g, d.Rollout, nil)
+			case d.Rollout != nil && to != 0:
 				return api.RolloutInProgress(d.Rollout.Rollouts[0].Function)
 			case d.Rollout != nil:
 				return abortRollout(cmd, g, d.Rollout)

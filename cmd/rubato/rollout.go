@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,8 @@ previous version, begins the next wave when the current one has passed, and abor
 of one apply move together. Without NAME, it lists the rollouts in progress.
 
 The exit code is 0 if the rollout has finished, and 3 if it was aborted. After any other code, it may still be
-in progress.`,
+in progress. Without a rollout in progress, the command says how the last one has ended, and fails. Only --abort
+then succeeds, if that one was aborted.`,
 		Example: "  rubato rollout till\n  rubato rollout till --status\n  rubato rollout till --promote",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			d, err := g.deployer(cmd)
@@ -44,7 +46,7 @@ in progress.`,
 			case err != nil:
 				return err
 			case d.Rollout == nil:
-				return fmt.Errorf("%w: no rollout of %s is in progress", api.ErrNotFound, args[0])
+				return showEnding(cmd, g, d, args[0], abort)
 			case status:
 				return showVerdicts(cmd, g, d.Rollout)
 			case abort:
@@ -69,6 +71,11 @@ func addWatchFlags(cmd *cobra.Command, s *deploy.Staging) {
 	fl.StringSliceVar(&s.Ignored, "ignore-zone", nil, "zone, site or `pattern` whose numbers do not count (repeatable)")
 	fl.DurationVar(&s.Timeout, "wave-timeout", time.Hour,
 		"exit if a wave lacks verdicts this long after its bake time (0: never)")
+	fl.Func("slow-margin", fmt.Sprintf("count a doubled run time only if it has grown by this `duration` (default %v)",
+		rollout.DefaultSlowMargin), func(text string) (err error) {
+		s.SlowMargin, err = rollout.ParseDuration(text)
+		return err
+	})
 }
 
 // addWaveFlags adds those of the commands that start a rollout.
@@ -85,7 +92,13 @@ func addWaveFlags(cmd *cobra.Command, s *deploy.Staging) {
 	})
 	fl.Func("bake", fmt.Sprintf("watch each wave for at least this `duration` (default %v)", deploy.DefaultBake),
 		func(text string) (err error) {
-			s.Bake, err = rollout.ParseBake(text)
+			s.Bake, err = rollout.ParseDuration(text)
+			return err
+		})
+	fl.BoolFunc("atomic", "replace a rollout in progress, and abort this one if the command gives up or gets a signal",
+		func(text string) error {
+			atomic, err := strconv.ParseBool(text)
+			s.Atomic = &atomic
 			return err
 		})
 	addWatchFlags(cmd, s)
@@ -114,6 +127,25 @@ func showVerdicts(cmd *cobra.Command, g *globals, group *rollout.Group) error {
 			row(v.Function, v.Zone, v.Wave, v.State, v.Candidate, v.Stable)
 		}
 	})
+}
+
+// showEnding is for a function without a rollout in progress.
+func showEnding(cmd *cobra.Command, g *globals, d *deploy.Deployer, name string, abort bool) error {
+	none := fmt.Errorf("%w: no rollout of %s is in progress", api.ErrNotFound, name)
+	last, err := d.LastRollout(cmd.Context(), name)
+	switch {
+	case err != nil || last.Candidate == 0:
+		return none
+	case !abort || !last.Aborted:
+		return fmt.Errorf("%w: %v", none, last)
+	}
+	fmt.Fprintln(cmd.ErrOrStderr(), last)
+	if g.output != "json" {
+		return nil
+	}
+	return showOutcome(cmd, g, &rollout.Group{Report: rollout.Report{
+		Outcome: rollout.Aborted, Reason: last.Detail, Rollouts: []api.Rollout{{Function: name, Candidate: last.Candidate}},
+	}}, nil)
 }
 
 func abortRollout(cmd *cobra.Command, g *globals, group *rollout.Group) error {

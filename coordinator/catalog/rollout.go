@@ -145,3 +145,18 @@ func (f *FunctionVersions) hasTaken(step *api.RolloutStep) bool {
 func describeWave(p *api.RolloutPlan, wave int) string {
 	return fmt.Sprintf("wave %d of %d (%s)", wave, len(p.Waves), p.Waves[wave-1].Name)
 }
+
+// LastRollout finds api.FunctionZones.LastRollout in the audit log.
+func (c *Catalog) LastRollout(tenant, name string) *api.RolloutEnd {
+	for _, r := range slices.Backward(c.audit.other.of(tenant)) {
+		aborted := r.Action == "rollout."+api.RolloutAbort
+		switch {
+		case r.Name != name:
+		case r.Former, r.Action == "rollout.start", r.Action == actions[DeleteFunction]:
+			return nil
+		case aborted, r.Action == "rollout."+api.RolloutFinish:
+			return &api.RolloutEnd{Candidate: r.Version, Aborted: aborted, UnixMs: r.UnixMs, Detail: r.Detail}
+		}
+	}
+	return nil
+}

@@ -63,6 +63,7 @@ func (d *Daemon) functionZones(ctx context.Context, q *wire.Query) *wire.QueryRe
 	err := d.self.raft.Read(ctx, func(c *catalog.Catalog) {
 		f = c.Function(tenant, name)
 		found.Revision = c.FunctionRevision(q.Arg)
+		found.LastRollout = c.LastRollout(tenant, name)
 	})
 	if err != nil || f == nil {
 		return wire.NewQueryReply(q, nil, cmp.Or(err, fmt.Errorf("%w: no function %q", api.ErrNotFound, name)))

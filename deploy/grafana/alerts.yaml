@@ -54,6 +54,13 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "Calls fail on node {{ $labels.node }} of zone {{ $labels.zone }}, and succeed on others."}
 
+      # Needs the metrics at /v1/metrics. An offline site does not see a rollout move, so any other scheduler overrules it.
+      - alert: RolloutStalled
+        expr: min by (tenant, function) (rubato_rollout_stalled) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "The rollout of {{ $labels.tenant }}/{{ $labels.function }} has not moved for an hour."}
+
       # Needs the metrics at /v1/metrics. Drain a server's node before you switch the server off.
       - alert: ModelServerDown
         expr: max by (zone, server) (rubato_llm_server_up) == 0

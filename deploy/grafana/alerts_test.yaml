@@ -36,6 +36,17 @@ tests:
           - exp_labels: {zone: z, node: sick, severity: warning}
             exp_annotations: {summary: "Calls fail on node sick of zone z, and succeed on others."}
 
+  - interval: 1m
+    input_series:
+      - {series: 'rubato_rollout_stalled{tenant="t", function="forgotten"}', values: "1x10"}
+      - {series: 'rubato_rollout_stalled{tenant="t", function="watched"}', values: "0x10"}
+    alert_rule_test:
+      - eval_time: 7m
+        alertname: RolloutStalled
+        exp_alerts:
+          - exp_labels: {tenant: t, function: forgotten, severity: warning}
+            exp_annotations: {summary: The rollout of t/forgotten has not moved for an hour.}
+
   # The loop of "core" works for 48 s of each minute, and that of "edge" for 6 s.
   - interval: 1m
     input_series:

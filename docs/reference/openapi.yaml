@@ -3436,6 +3436,14 @@ components:
         revision: {type: integer, format: int64}
         rollout: {$ref: '#/components/schemas/RolloutStatus'}
         unix_ms: {type: integer, format: int64, description: The coordinator's clock.}
+        last_rollout:
+          description: How the last rollout has ended, as far as the audit log tells.
+          type: object
+          properties:
+            candidate: {type: integer, format: int64}
+            aborted: {type: boolean}
+            unix_ms: {type: integer, format: int64}
+            detail: {type: string}
         zones:
           type: array
           items:
@@ -3455,6 +3463,7 @@ components:
                     version: {type: integer, format: int64}
                     calls: {type: integer, format: int64}
                     errors: {type: integer, format: int64}
+                    given_up: {type: integer, format: int64, description: Further calls whose callers left.}
                     recent: {type: integer, format: int64, description: A bit for each error in the last 32 calls.}
                     timed: {type: integer, format: int64, description: Successful warm calls.}
                     log_ms: {type: number, description: Mean logarithm of their run times.}

@@ -3,16 +3,21 @@ package daemons
 import (
 	"context"
 	"log/slog"
+	"maps"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // Metrics are those of the replica, which listens nowhere in an embedded cluster.
 func (g *Global) Metrics() prometheus.Gatherer { return g.reg }
 
 // SourceMetrics is what a scheduler adds to /v1/metrics.
-var SourceMetrics = sourceMetrics
+func SourceMetrics(statuses func(string) []api.SourceStatus) prometheus.Collector {
+	return tenantMetrics(statuses, maps.All(map[string]*api.Rollout{"t/f": {}}))
+}
 
 // TracerOf returns the tracer that a scheduler gives its gateway, and what sends the last spans.
 func TracerOf(ctx context.Context, scheduler string, log *slog.Logger) (tracer trace.Tracer, stop func()) {

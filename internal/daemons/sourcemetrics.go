@@ -1,7 +1,10 @@
 package daemons
 
 import (
+	"iter"
 	"maps"
+	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -14,9 +17,17 @@ var sourceStates = [...]api.SourceState{
 	api.SourceBackoff, api.SourceBlocked,
 }
 
-// sourceMetrics collects the state of each source. It names tenants, so it belongs to /v1/metrics, which needs a token.
-func sourceMetrics(statuses func(tenant string) []api.SourceStatus) prometheus.Collector {
+// tenantMetrics collects the state of each source and rollout. It names tenants, so it belongs to /v1/metrics, which
+// needs a token.
+func tenantMetrics(
+	statuses func(tenant string) []api.SourceStatus, rollouts iter.Seq2[string, *api.Rollout],
+) prometheus.Collector {
 	return scraper(func(out chan<- prometheus.Metric) {
+		for id, r := range rollouts {
+			tenant, function, _ := strings.Cut(id, "/")
+			metrics{out, prometheus.Labels{"tenant": tenant, "function": function}}.flag("rubato_rollout_stalled",
+				"1 if the rollout's wave has lasted an hour beyond its bake time.", r.Stalled(time.Now()))
+		}
 		for _, s := range statuses("") {
 			metrics{out, prometheus.Labels{"zone": s.Zone, "tenant": s.Tenant, "source": s.Name}}.source(&s)
 		}

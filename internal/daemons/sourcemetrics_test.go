@@ -23,7 +23,7 @@ func scrapedSources(all ...api.SourceStatus) string {
 
 func TestMetricsOfSources(t *testing.T) {
 	t.Parallel()
-	if got := scrapedSources(); got != "" {
+	if got := scrapedSources(); strings.Contains(got, "rubato_source_") {
 		t.Errorf("without sources:\n%s", got)
 	}
 	got := scrapedSources(api.SourceStatus{

@@ -3,13 +3,17 @@ package layouts
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/internal/testkit/doctest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -144,7 +148,9 @@ functions:
 	c.write("app.yaml", c.read("app.yaml")+"schedules:\n  late: {cron: '@yearly', function: nightly}\n")
 	eu.fails(3, "apply --var MODE=slow --bake 1m", `(?s)in waves: eu, 100%.*till in zone eu: failed`)
 	eu.see("invoke nightly", "stable")
-	if now := eu.do("rollback --app store --dry-run"); now != undo || strings.Contains(eu.do("schedules"), "late") {
+	eu.fails(1, "rollback --app store", "(?s)was aborted.*apply the earlier source")
+	if now := eu.do("rollback --app store --dry-run"); !strings.HasPrefix(now, undo) ||
+		strings.Contains(eu.do("schedules"), "late") {
 		t.Errorf("the abort has left a schedule, or changed the record:\n%s", now)
 	}
 
@@ -174,4 +180,64 @@ functions:
 	if err := watcher.Wait(); watcher.ProcessState.ExitCode() != 3 || strings.Contains(eu.do("rollout"), "till") {
 		t.Errorf("the rest of an application goes on without a deleted function: %v", err)
 	}
+}
+
+// job starts the guide's job of a pipeline. Its process is the command itself.
+func (m *machine) job(mode, bake string) *exec.Cmd {
+	m.write("app.yaml", fmt.Sprintf("app: store\nrollout: {waves: [eu], bake: %s}\n"+
+		"functions:\n  till: {path: till, env: {MODE: %s}}\n", bake, mode))
+	cmd := exec.Command("bash", "-c", doctest.Blocks(m.t, "../../docs/guides/rollouts.md")["in-a-pipeline-1"])
+	cmd.Dir, cmd.Stderr = m.dir, m.t.Output()
+	cmd.Env = append(m.command("").Env, "PATH="+m.dir+":"+os.Getenv("PATH"))
+	must(m.t, cmd.Start())
+	return cmd
+}
+
+func TestPipelineAsDocumented(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, "eu")
+	eu := c.machines["eu"]
+	c.start()
+	c.write("till/app.py", till)
+	must(t, os.Symlink(c.rubato, filepath.Join(c.dir, "rubato")))
+	exits := func(job *exec.Cmd, code int, mode string) {
+		t.Helper()
+		if err := job.Wait(); job.ProcessState.ExitCode() != code {
+			t.Fatalf("the job: %v, want exit code %d", err, code)
+		}
+		eu.see("invoke till", mode)
+	}
+	baking := func(mode string) *exec.Cmd {
+		job := eu.job(mode, "1h")
+		eu.see("rollout till --status", "passed .*calls")
+		return job
+	}
+	exits(eu.job("first", "1s"), 0, "first")
+	startTraffic(t, eu)
+	exits(eu.job("stable", "1s"), 0, "stable")
+	eu.fails(1, "rollout till --abort", "version 2 of till finished")
+
+	exits(eu.job("flaky", "1h"), 3, "stable")
+	eu.fails(1, "rollback till", "(?s)version 3 of till was aborted.*--to 1")
+	eu.do("rollout till --abort", "was aborted .* zone eu: failed")
+
+	older := baking("older")
+	exits(eu.job("newer", "1s"), 0, "newer")
+	exits(older, 3, "newer")
+
+	killed := baking("good")
+	must(t, killed.Process.Kill())
+	exits(killed, -1, "good")
+	eu.do("GET /v1/metrics", `rubato_rollout_stalled{function="till",tenant="main"} 0`)
+	exits(eu.job("good", "1s"), 0, "good")
+	eu.fails(1, "rollout till", "version 7 of till finished")
+
+	canceled := baking("canceled")
+	must(t, canceled.Process.Signal(syscall.SIGTERM))
+	_ = canceled.Wait()
+	eu.fails(1, "rollout till", "its command was interrupted")
+
+	older = baking("older")
+	eu.do("deploy till till --waves off --atomic", "replacing the rollout")
+	exits(older, 3, "good") // it inherits nothing from the candidate
 }

@@ -25,10 +25,11 @@ type Applier struct {
 	// Confirm asks the user about a plan that changes something. Its error stops the run.
 	Confirm func() error
 
-	packages map[string]*Package         // by function; none in a rollback
-	state    *manifest.State             // of the last plan
-	restored *manifest.State             // the target of a rollback, or nil
-	waves    map[string]*api.RolloutPlan // by function; nil if the plan has no rollout
+	packages   map[string]*Package         // by function; none in a rollback
+	state      *manifest.State             // of the last plan
+	restored   *manifest.State             // the target of a rollback, or nil
+	waves      map[string]*api.RolloutPlan // by function; nil if the plan has no rollout
+	inProgress []api.Rollout               // of other commands, when the last plan was made
 }
 
 // Apply makes the tenant match an application. It returns the last plan with what is done, or nil if there was none.
@@ -59,6 +60,9 @@ func (a *Applier) Apply(ctx context.Context, s Source, prune bool) (*manifest.Pl
 		}
 		if err := a.confirm(plan); err != nil {
 			return err
+		}
+		if len(a.inProgress) > 0 {
+			return a.replace(ctx, a.inProgress)
 		}
 		if a.waves != nil {
 			return a.rollOut(ctx, plan)
@@ -100,7 +104,7 @@ func (a *Applier) printNotes(plan *manifest.Plan) {
 }
 
 func (a *Applier) confirm(plan *manifest.Plan) error {
-	if len(plan.Changes) == 0 {
+	if len(plan.Changes)+len(a.inProgress) == 0 {
 		return nil
 	}
 	return a.Confirm()
@@ -132,6 +136,7 @@ func (a *Applier) deploy(ctx context.Context, c *manifest.Change) error {
 		p = &Package{}
 	}
 	f.WithRollout = a.waves[c.Name]
+	a.warnOfEventFormat(new(a.state.Functions[c.Name]), &f)
 	check := checkFor(&f, c.Action != manifest.Create, a.NoCheck || p.NoCheck)
 	if a.restored != nil {
 		check = check.forRollback()

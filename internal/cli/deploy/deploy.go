@@ -119,6 +119,16 @@ func (d *Deployer) merge(ctx context.Context, b *build.Build, p *setting.Patch) 
 		}
 		f.WithRollout = plans[f.Name]
 	}
+	if d.Staging.atomic() {
+		others, err := d.rolloutsOf(ctx, "", f.Name)
+		if err == nil {
+			err = d.replace(ctx, others)
+		}
+		if err != nil {
+			return before, err
+		}
+	}
+	d.warnOfEventFormat(&before, &f)
 	return d.Version(ctx, f, b, checkFor(&f, previous != nil, p.NoCheck))
 }
 
@@ -130,6 +140,10 @@ const maxConflicts = 50
 func (d *Deployer) untilCurrent(again string, attempt func() error) error {
 	for conflicts := 0; ; conflicts++ {
 		err := attempt()
+		metRollout := errors.Is(err, api.ErrExists) && strings.Contains(err.Error(), "a rollout of ")
+		if d.Staging.atomic() && conflicts < maxConflicts && (metRollout || errors.Is(err, errReplaced)) {
+			continue
+		}
 		e, ok := errors.AsType[*client.Error](err)
 		if !ok || e.Code != api.CodePrecondition || conflicts == maxConflicts {
 			return err

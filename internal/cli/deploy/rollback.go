@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +23,12 @@ func (d *Deployer) Previous(
 		return client.Function{}, fmt.Errorf("%w: %s has no previous version", api.ErrNotFound, name)
 	}
 	newest := len(versions) - 1
-	to = cmp.Or(to, versions[newest-1].Version)
+	if to == 0 {
+		to = versions[newest-1].Version
+		if err := d.checkNoAbort(ctx, name, to); err != nil {
+			return client.Function{}, err
+		}
+	}
 	at := slices.IndexFunc(versions, func(f client.Function) bool { return f.Version == to })
 	switch at {
 	case -1:
@@ -96,8 +100,12 @@ func (a *Applier) Rollback(ctx context.Context, app string, partial bool) (*mani
 			return errors.New("not everything can be rolled back, so nothing was changed: resolve what the plan " +
 				"marks with \"!\", or use --partial to restore the rest")
 		}
-		if a.DryRun {
+		switch err := a.checkNoAbortSince(ctx, record); {
+		case err != nil && a.DryRun:
+			warn(a.Stderr, err.Error())
 			return nil
+		case err != nil || a.DryRun:
+			return err
 		}
 		if err := a.confirm(plan); err != nil {
 			return err

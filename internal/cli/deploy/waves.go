@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
 	"github.com/rubato-faas/rubato/internal/cli/rollout"
@@ -26,6 +28,9 @@ type Staging struct {
 	// Ignored is as in api.RolloutPlan, and Timeout as for rollout.Group.Watch.
 	Ignored []string
 	Timeout time.Duration
+	// SlowMargin and Atomic are as in rollout.Group. Atomic also replaces the rollouts of other commands.
+	SlowMargin *time.Duration
+	Atomic     *bool
 }
 
 // Check rejects settings without waves: their user expects a rollout, and all zones would get the version at once.
@@ -36,12 +41,16 @@ func (s *Staging) Check() error {
 	return nil
 }
 
+func (s *Staging) atomic() bool { return s.Atomic != nil && *s.Atomic }
+
 // inherit adds what an application's file says.
 func (s *Staging) inherit(file *manifest.Rollout) {
 	if s.Waves == nil && !s.AtOnce {
 		s.Waves = file.Waves
 	}
 	s.Bake = cmp.Or(s.Bake, file.Bake)
+	s.SlowMargin = cmp.Or(s.SlowMargin, file.SlowMargin)
+	s.Atomic = cmp.Or(s.Atomic, &file.Atomic)
 	s.Ignored = append(s.Ignored, file.Ignored...)
 }
 
@@ -74,7 +83,10 @@ func (d *Deployer) planWaves(ctx context.Context, app string, names []string) (m
 // follow adds a rollout to d.Rollout.
 func (d *Deployer) follow(r api.Rollout) {
 	if d.Rollout == nil {
-		d.Rollout = &rollout.Group{Cluster: d.Client, Progress: d.Stderr, Ignored: d.Staging.Ignored}
+		d.Rollout = &rollout.Group{
+			Cluster: d.Client, Progress: d.Stderr, Ignored: d.Staging.Ignored, Atomic: d.Staging.atomic(),
+			SlowMargin: *cmp.Or(d.Staging.SlowMargin, new(rollout.DefaultSlowMargin)),
+		}
 		d.Rollout.Outcome = rollout.InProgress
 	}
 	d.Rollout.Rollouts = append(d.Rollout.Rollouts, r)
@@ -94,16 +106,35 @@ func (d *Deployer) Rollouts(ctx context.Context) (all []api.Rollout, err error) 
 
 // FindRollout sets d.Rollout if a function or an application has one in progress. One of the two names is empty.
 func (d *Deployer) FindRollout(ctx context.Context, function, app string) error {
-	all, err := d.Rollouts(ctx)
-	if i := slices.IndexFunc(all, func(r api.Rollout) bool { return r.Function == function }); i >= 0 {
-		app = all[i].Plan.App
-	}
-	for _, r := range all {
-		if r.Function == function || (app != "" && r.Plan.App == app) {
-			d.follow(r)
-		}
+	found, err := d.rolloutsOf(ctx, app, function)
+	for _, r := range found {
+		d.follow(r)
 	}
 	return err
+}
+
+// rolloutsOf returns those of an application and of some functions, with all that move together with them.
+func (d *Deployer) rolloutsOf(ctx context.Context, app string, functions ...string) ([]api.Rollout, error) {
+	all, err := d.Rollouts(ctx)
+	apps := map[string]bool{app: true}
+	for _, r := range all {
+		if slices.Contains(functions, r.Function) {
+			apps[r.Plan.App] = true
+		}
+	}
+	delete(apps, "")
+	return slices.DeleteFunc(all, func(r api.Rollout) bool {
+		return !apps[r.Plan.App] && !slices.Contains(functions, r.Function)
+	}), err
+}
+
+// warnOfEventFormat warns if zones will disagree on it. The zone that accepts a call makes its event.
+func (d *Deployer) warnOfEventFormat(stable, candidate *client.Function) {
+	changes := (stable.EventFormat == api.EventFormat1) != (candidate.EventFormat == api.EventFormat1)
+	if candidate.WithRollout != nil && changes {
+		warn(d.Stderr, "this rollout changes --event-format of "+candidate.Name+", so calls can fail if they are "+
+			"forwarded between its waves. Unless each zone runs its own calls, deploy that change without waves")
+	}
 }
 
 // Continue watches d.Rollout, and finishes it if all waves pass.
@@ -163,15 +194,19 @@ func (d *Deployer) recordStable(ctx context.Context, app string) error {
 	return err
 }
 
-// stage adds the waves to a plan. It fails during a rollout of the application, whose gateways disagree on its state.
+// stage adds the waves to a plan. During a rollout of the application, its gateways disagree on its state. So stage
+// then fails, unless the plan is only shown, or is made again after that rollout was replaced.
 func (a *Applier) stage(ctx context.Context, plan *manifest.Plan) error {
 	a.waves = nil
 	a.Rollout = nil
-	active, err := a.Rollouts(ctx)
-	for _, r := range active {
-		if r.Plan.App == plan.App || a.packages[r.Function] != nil {
+	var err error
+	a.inProgress, err = a.rolloutsOf(ctx, plan.App, slices.Collect(maps.Keys(a.packages))...)
+	for _, r := range a.inProgress {
+		if !a.DryRun && !a.Staging.atomic() {
 			return api.RolloutInProgress(r.Function)
 		}
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("a rollout of version %d of %s is in progress, and this plan may "+
+			"take that version for the current one. With --atomic, the rollout is aborted first", r.Candidate, r.Function))
 	}
 	if err != nil || a.Staging.Waves == nil {
 		return err

@@ -15,7 +15,7 @@ const revokeFix = "If it is gone for good, lock it out: rubato revoke site NAME"
 func (c *checker) fleet(r *report.Report, asked map[string]*gatewayResponse) {
 	for _, id := range r.StalledRollouts {
 		c.add(severityWarning, "function "+id, "has a rollout that has not moved for an hour, and blocks its deployments",
-			"Continue it with rubato rollout NAME, or abort it with rubato rollback NAME.")
+			"Continue it with rubato rollout NAME, or abort it with rubato rollout NAME --abort.")
 	}
 	zones := slices.Concat(r.Zones, r.Unlinked)
 	for i := range zones {

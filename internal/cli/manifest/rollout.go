@@ -9,15 +9,19 @@ import (
 
 // Rollout is the file's block of that name.
 type Rollout struct {
-	Waves   rollout.Waves
-	Bake    *time.Duration
-	Ignored []string
+	Waves      rollout.Waves
+	Bake       *time.Duration
+	Ignored    []string
+	SlowMargin *time.Duration
+	Atomic     bool
 }
 
 var rolloutKeys = []key{
 	{"waves", kindList, "sites, regions, patterns and shares, in the order in which they get new versions"},
 	{"bake", "duration", "how long each wave is watched at least"},
 	{"ignore-zone", kindList, "zones, sites and patterns whose numbers do not count"},
+	{"slow-margin", "duration", "by how much a run time must grow to count"},
+	{"atomic", kindBool, "replace a rollout in progress, and abort this one if the command gives up or gets a signal"},
 }
 
 func (f *File) rollout(p pair) (r Rollout) {
@@ -28,7 +32,11 @@ func (f *File) rollout(p pair) (r Rollout) {
 		case "waves":
 			r.Waves, err = rollout.ParseWaves(strings.Join(s.Values, ","))
 		case "bake":
-			r.Bake, err = rollout.ParseBake(s.Values[0])
+			r.Bake, err = rollout.ParseDuration(s.Values[0])
+		case "slow-margin":
+			r.SlowMargin, err = rollout.ParseDuration(s.Values[0])
+		case "atomic":
+			r.Atomic = s.Values[0] == "true"
 		default:
 			r.Ignored = s.Values
 		}

@@ -52,6 +52,13 @@ type Group struct {
 	Progress io.Writer
 	// Ignored adds to api.RolloutPlan.Ignored.
 	Ignored []string
+	// SlowMargin is by how much a run time must grow to count.
+	SlowMargin time.Duration
+	// Atomic ends the rollouts if Watch or Finish gives up. Otherwise they stay at their wave.
+	Atomic bool
+
+	// finishing: Finish has begun. someFinished: Poll has found a candidate to be the current version.
+	finishing, someFinished bool
 
 	// lead is the rollout that is furthest behind. Its wave has lasted for age.
 	lead   api.Rollout
@@ -86,6 +93,8 @@ func (g *Group) Poll(ctx context.Context) error {
 			zones += len(f.Zones)
 		case f.Version != r.Candidate:
 			return AbortedError(fmt.Sprintf("another command has withdrawn version %d of %s", r.Candidate, r.Function))
+		default:
+			g.someFinished = true
 		}
 	}
 	if len(active) == 0 {
@@ -118,7 +127,7 @@ func (g *Group) observe(f *api.FunctionZones, z *api.ZoneVersion, zones int) {
 	if v.Wave > r.Wave {
 		return
 	}
-	v.judge(stable, candidate, zones)
+	v.judge(stable, candidate, zones, g.SlowMargin)
 	matches := func(pattern string) bool { return api.MatchZone(pattern, z.Zone) || api.MatchZone(pattern, z.Place) }
 	if slices.ContainsFunc(slices.Concat(g.Ignored, r.Plan.Ignored), matches) {
 		v.State = Ignored
@@ -166,18 +175,17 @@ func (g *Group) bake() time.Duration { return time.Duration(g.lead.Plan.BakeMs) 
 
 // Summary says what the current wave waits for.
 func (g *Group) Summary() string {
-	q := quorumOf(g.Verdicts, g.lead.Wave)
+	q := quorumOf(g.Verdicts, g.lead.Wave, g.AtLastWave())
 	text := fmt.Sprintf("wave %d has baked for %v of %v, and %d of %d online sites and regions have passed",
 		g.lead.Wave, g.age.Round(time.Second), g.bake(), q.passed, q.online)
-	if g.age >= g.bake() && !q.reached() {
-		text += fmt.Sprintf("; each needs %d calls (to go on anyway: rubato rollout %s --promote)", minCalls, g.lead.Function)
+	if g.age < g.bake() || q.reached() {
+		return text
 	}
-	return text
-}
-
-func (g *Group) stays(err error) error {
-	return fmt.Errorf("%w\nthe rollout stays at its wave, and nothing watches it: continue it with rubato rollout %s, or "+
-		"abort it with rubato rollback %[2]s", err, g.Rollouts[0].Function)
+	needs := fmt.Sprintf("each needs %d calls", minCalls)
+	if q.heldBy != "" {
+		needs = "zone " + q.heldBy + " looks broken, and holds the wave until it has more calls"
+	}
+	return fmt.Sprintf("%s; %s (to go on anyway: rubato rollout %s --promote)", text, needs, g.lead.Function)
 }
 
 // AtLastWave reports whether Poll has found all zones covered.
@@ -190,8 +198,9 @@ func (g *Group) Widen(ctx context.Context, reason string) error {
 
 // Finish makes the candidates the current versions.
 func (g *Group) Finish(ctx context.Context) error {
+	g.finishing = true
 	if err := g.take(ctx, api.RolloutStep{Action: api.RolloutFinish}); err != nil {
-		return g.stays(err)
+		return g.giveUp(ctx, err)
 	}
 	g.Outcome = Finished
 	unproven := slices.DeleteFunc(slices.Clone(g.Verdicts), func(v Verdict) bool { return v.State == Passed })

@@ -3,6 +3,7 @@ package rollout
 import (
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -28,27 +29,35 @@ const (
 	// A failure by errors needs minErrors, and a rate that is errorMargin above the baseline's.
 	minErrors   = 5
 	errorMargin = 0.05
+	// givenUpMargin replaces errorMargin for calls that were given up. Their rate also depends on the callers' networks.
+	givenUpMargin = 0.15
+	// minHolding is the least number of such calls, or of errors, that hold a wave.
+	minHolding = 3
 	// falseAborts is the chance that errors abort a good rollout. It is divided among all zones.
 	falseAborts = 0.005
 	// cleanCalls is how many successful calls a baseline without errors counts for at least.
 	cleanCalls = 50
-	// A failure by run time needs a typical time that is slowFactor times the baseline's, and slowMarginMs more. It must
+	// A failure by run time needs a typical time that is slowFactor times the baseline's, and a margin more. It must
 	// also be slowSigmas standard errors above driftFactor, by which the time of day can change it.
-	slowFactor   = 2
-	slowMarginMs = 2
-	slowSigmas   = 4
-	driftFactor  = 1.3
+	slowFactor  = 2
+	slowSigmas  = 4
+	driftFactor = 1.3
 )
+
+// DefaultSlowMargin is by how much a run time must grow to count. Other work on a machine adds a few milliseconds.
+const DefaultSlowMargin = 20 * time.Millisecond
 
 // Counts describe one version in one zone. RunMs is the geometric mean of warm calls, or 0 if that is unknown.
 type Counts struct {
 	Calls  uint64  `json:"calls"`
 	Errors uint64  `json:"errors"`
 	RunMs  float64 `json:"run_ms"`
+	// GivenUp are further calls, whose callers left.
+	GivenUp uint64 `json:"given_up,omitempty"`
 }
 
 func countsOf(r api.Runs) Counts {
-	c := Counts{Calls: r.Calls, Errors: min(r.Errors, r.Calls)}
+	c := Counts{Calls: r.Calls, Errors: min(r.Errors, r.Calls), GivenUp: r.GivenUp}
 	if r.Timed > 0 {
 		c.RunMs = math.Exp(min(r.LogMs, 30)) // a site can send any number, and JSON has no infinity
 	}
@@ -59,6 +68,9 @@ func (c Counts) errorRate() float64 { return float64(c.Errors) / float64(max(c.C
 
 func (c Counts) String() string {
 	text := fmt.Sprintf("%d of %d calls failed", c.Errors, c.Calls)
+	if c.GivenUp > 0 {
+		text += fmt.Sprintf(", %d more were given up", c.GivenUp)
+	}
 	if c.RunMs > 0 {
 		text += fmt.Sprintf(", run time %.1f ms", c.RunMs)
 	}
@@ -74,30 +86,80 @@ type Verdict struct {
 	State     State  `json:"state"`
 	Stable    Counts `json:"stable"`
 	Candidate Counts `json:"candidate"`
+	// Holds marks a suspect zone that lacks only the calls for a failure. No wave passes meanwhile.
+	Holds bool `json:"holds,omitempty"`
 }
 
 func (v Verdict) String() string {
 	text := fmt.Sprintf("%s in zone %s: %s", v.Function, v.Zone, v.State)
-	if v.Candidate.Calls == 0 {
+	if v.Candidate.Calls+v.Candidate.GivenUp == 0 {
 		return text
 	}
 	return fmt.Sprintf("%s: %v (before: %v)", text, v.Candidate, v.Stable)
 }
 
+// evidence is how sure it is that the candidate is worse in one respect.
+type evidence int
+
+const (
+	none   evidence = iota
+	weak            // chance could explain it
+	strong          // chance cannot, but the calls are few
+	conclusive
+)
+
+// weigh returns the evidence of a difference that rests on some calls.
+func weigh(beyondChance bool, calls, toHold, toFail uint64) evidence {
+	switch {
+	case !beyondChance || calls < toHold:
+		return weak
+	case calls < toFail:
+		return strong
+	}
+	return conclusive
+}
+
+// ofRate compares two rates of errors. A baseline without errors counts for at least clean calls.
+func ofRate(stable, candidate Counts, margin, clean float64, zones int) evidence {
+	if candidate.errorRate() <= stable.errorRate()+margin {
+		return none
+	}
+	odds := logOdds(stable, candidate, clean)
+	if odds < 0 && candidate.Calls >= api.RecentRuns { // the rate of a flaky site varies widely
+		return none
+	}
+	return weigh(odds > math.Log(float64(zones)/falseAborts), candidate.Errors, minHolding, minErrors)
+}
+
+// ofGivenUp needs a baseline, since any rate of disconnects can be ordinary.
+func ofGivenUp(stable, candidate api.Runs, zones int) evidence {
+	before := Counts{Calls: stable.Calls + stable.GivenUp, Errors: stable.GivenUp}
+	if before.Calls < minCalls {
+		return none
+	}
+	after := Counts{Calls: candidate.Calls + candidate.GivenUp, Errors: candidate.GivenUp}
+	return ofRate(before, after, givenUpMargin, 0, zones)
+}
+
+func ofRunTime(stable, candidate api.Runs, margin time.Duration) evidence {
+	beforeMs := countsOf(stable).RunMs
+	if stable.Timed < minCalls || countsOf(candidate).RunMs <= max(beforeMs*slowFactor, beforeMs+1000*margin.Seconds()) {
+		return none
+	}
+	return weigh(sigmas(stable, candidate) > slowSigmas, candidate.Timed, minCalls, minTimed)
+}
+
 // judge sets the state and the counts from the zone's own runs. zones is how many verdicts the rollout will need.
-func (v *Verdict) judge(stable, candidate api.Runs, zones int) {
+func (v *Verdict) judge(stable, candidate api.Runs, zones int, slowMargin time.Duration) {
 	v.Stable = baseline(stable)
 	v.Candidate = countsOf(candidate)
-	odds := logOdds(v.Stable, v.Candidate)
-	likeBefore := odds < 0 && candidate.Calls >= api.RecentRuns // the rate of a flaky site varies widely
-	moreErrors := v.Candidate.errorRate() > v.Stable.errorRate()+errorMargin && !likeBefore
-	slower := stable.Timed >= minCalls && v.Candidate.RunMs > max(v.Stable.RunMs*slowFactor, v.Stable.RunMs+slowMarginMs)
+	worst := max(ofRate(v.Stable, v.Candidate, errorMargin, cleanCalls, zones), ofGivenUp(stable, candidate, zones),
+		ofRunTime(stable, candidate, slowMargin))
+	v.Holds = worst == strong
 	switch {
-	case moreErrors && candidate.Errors >= minErrors && odds > math.Log(float64(zones)/falseAborts):
+	case worst == conclusive:
 		v.State = Failed
-	case slower && candidate.Timed >= minTimed && sigmas(stable, candidate) > slowSigmas:
-		v.State = Failed
-	case moreErrors || slower:
+	case worst != none:
 		v.State = Suspect
 	case candidate.Calls >= minCalls:
 		v.State = Passed
@@ -124,11 +186,11 @@ func baseline(stable api.Runs) Counts {
 // logOdds is the logarithm of a Bayes factor: how much better an unknown error rate explains the candidate's calls than
 // the baseline's rate does. If the rate is unchanged, the factor ever exceeds k with a chance of about 1/k at most.
 // That holds however often it is looked at, unlike a p-value.
-func logOdds(stable, candidate Counts) float64 {
+func logOdds(stable, candidate Counts, clean float64) float64 {
 	weight := min(1, api.TimedRuns/float64(max(stable.Calls, 1))) // rates drift, so a long history proves no more
 	bad, good := weight*float64(stable.Errors)+0.5, weight*float64(stable.Calls-stable.Errors)+0.5
 	if stable.Errors == 0 {
-		good = max(good, cleanCalls)
+		good = max(good, clean)
 	}
 	errors, successes := float64(candidate.Errors), float64(candidate.Calls-candidate.Errors)
 	return logBeta(errors+1, successes+1) - logBeta(bad+errors, good+successes) + logBeta(bad, good)
@@ -154,12 +216,21 @@ type quorum struct {
 	all, online, passed int
 	// proven means that a zone has passed in this wave or an earlier one.
 	proven bool
+	// heldBy is a zone of any wave whose verdict holds the rollout, or empty.
+	heldBy string
 }
 
-func quorumOf(verdicts []Verdict, wave int) (q quorum) {
+// quorumOf gives idle zones no vote in the last wave: they may never get calls, and no later wave depends on them.
+func quorumOf(verdicts []Verdict, wave int, last bool) (q quorum) {
 	states := map[string]map[State]bool{}
 	for _, v := range verdicts {
 		q.proven = q.proven || v.State == Passed
+		if v.State == Suspect && v.Holds {
+			q.heldBy = v.Zone
+		}
+		if last && v.State == Waiting && v.Stable.Calls < minCalls {
+			v.State = Ignored
+		}
 		if v.Wave != wave {
 			continue
 		}
@@ -181,4 +252,4 @@ func quorumOf(verdicts []Verdict, wave int) (q quorum) {
 }
 
 // reached ignores offline places, unless the candidate has passed nowhere.
-func (q quorum) reached() bool { return q.proven && 2*q.passed >= q.online }
+func (q quorum) reached() bool { return q.proven && q.heldBy == "" && 2*q.passed >= q.online }

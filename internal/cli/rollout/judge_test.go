@@ -10,10 +10,11 @@ import (
 )
 
 // behavior is how a version runs at a simulated site.
-type behavior struct{ errors, runMs, sigma, cold float64 }
+type behavior struct{ errors, runMs, sigma, cold, disconnects, badMessages float64 }
 
 func randomSite(r *rand.Rand) behavior {
 	b := behavior{errors: .03 * r.Float64(), runMs: 5 + 200*r.Float64(), sigma: .1 + .9*r.Float64(), cold: r.Float64() / 2}
+	b.disconnects, b.badMessages = 0.3*math.Pow(r.Float64(), 3), 0.01*r.Float64()
 	if r.IntN(50) == 0 {
 		b.errors = .1 + .9*r.Float64()
 	}
@@ -21,7 +22,12 @@ func randomSite(r *rand.Rand) behavior {
 }
 
 func (b behavior) call(r *rand.Rand, runs *api.Runs) {
-	failed := r.Float64() < b.errors
+	if r.Float64() < b.disconnects {
+		runs.GivenUp++
+		return
+	}
+	// A bad message fails all of its retries too, but a zone does not count those: see TestVersionCountsWhatCallersSaw.
+	failed := r.Float64() < b.errors+b.badMessages
 	runs.Count(failed)
 	if !failed && r.Float64() >= b.cold {
 		runs.Time(math.Log(b.runMs) + b.sigma*r.NormFloat64())
@@ -34,10 +40,12 @@ func callsToFail(r *rand.Rand, before, after behavior, history, limit int) int {
 	for range history {
 		before.call(r, &stable)
 	}
-	for v := (Verdict{}); int(candidate.Calls) < limit && v.State != Failed; v.judge(stable, candidate, 200) {
+	calls := 0
+	for v := (Verdict{}); calls < limit && v.State != Failed; calls++ {
 		after.call(r, &candidate)
+		v.judge(stable, candidate, 200, DefaultSlowMargin)
 	}
-	return int(candidate.Calls)
+	return calls
 }
 
 func TestGoodRolloutsRarelyAbort(t *testing.T) {
@@ -63,9 +71,12 @@ func TestGoodRolloutsRarelyAbort(t *testing.T) {
 
 func TestBadVersionsAreDetected(t *testing.T) {
 	for name, c := range map[string]struct {
-		errors, slower float64
-		median         int
-	}{"30 % errors": {.3, 1, 100}, "five times slower": {0, 5, 40}, "broken": {1, 1, 10}} {
+		errors, slower, hangs float64
+		median                int
+	}{
+		"30 % errors": {.3, 1, 0, 100}, "five times slower": {0, 5, 0, 40}, "broken": {1, 1, 0, 10},
+		"30 % hang": {0, 1, .3, 100},
+	} {
 		r := rand.New(rand.NewPCG(2, 2))
 		var calls []int
 		for range 1000 {
@@ -73,6 +84,7 @@ func TestBadVersionsAreDetected(t *testing.T) {
 			after := before
 			after.errors = max(after.errors, c.errors)
 			after.runMs *= c.slower
+			after.disconnects += c.hangs * (1 - after.disconnects)
 			calls = append(calls, callsToFail(r, before, after, 200, 1000))
 		}
 		slices.Sort(calls)
@@ -89,14 +101,18 @@ func TestVerdicts(t *testing.T) {
 		stable, candidate api.Runs
 		want              State
 	}{
-		"no calls":           {healthy, api.Runs{}, Waiting},
-		"few errors":         {healthy, api.Runs{Calls: 12, Errors: 3}, Suspect},
-		"failing before":     {brokenLately, api.Runs{Calls: 50, Errors: 50}, Passed},
-		"no baseline":        {api.Runs{}, api.Runs{Calls: 8, Errors: 8}, Failed},
-		"impossible numbers": {healthy, api.Runs{Calls: 9, Errors: 99, Timed: 1, LogMs: 1e300}, Failed},
+		"no calls":            {healthy, api.Runs{}, Waiting},
+		"few errors":          {healthy, api.Runs{Calls: 12, Errors: 3}, Suspect},
+		"failing before":      {brokenLately, api.Runs{Calls: 50, Errors: 50}, Passed},
+		"hangs":               {healthy, api.Runs{Calls: 20, GivenUp: 10}, Failed},
+		"usual disconnects":   {api.Runs{Calls: 200, GivenUp: 90}, api.Runs{Calls: 20, GivenUp: 10}, Passed},
+		"unknown disconnects": {api.Runs{}, api.Runs{Calls: 200, GivenUp: 100}, Passed},
+		"busy machine":        {api.Runs{Calls: 99, Timed: 99, LogMs: 1}, api.Runs{Calls: 99, Timed: 99, LogMs: 2.8}, Passed},
+		"no baseline":         {api.Runs{}, api.Runs{Calls: 8, Errors: 8}, Failed},
+		"impossible numbers":  {healthy, api.Runs{Calls: 9, Errors: 99, Timed: 1, LogMs: 1e300}, Failed},
 	} {
 		var v Verdict
-		v.judge(c.stable, c.candidate, 200)
+		v.judge(c.stable, c.candidate, 200, DefaultSlowMargin)
 		if v.State != c.want || math.IsInf(v.Candidate.RunMs, 0) {
 			t.Errorf("%s: %v, want %s", name, v, c.want)
 		}
@@ -118,7 +134,7 @@ func TestQuorum(t *testing.T) {
 		for i, state := range c.second {
 			verdicts = append(verdicts, Verdict{Wave: 2, Place: string(rune('a' + i)), State: state})
 		}
-		if quorumOf(verdicts, 2).reached() != c.want {
+		if quorumOf(verdicts, 2, false).reached() != c.want {
 			t.Errorf("%v", c)
 		}
 	}
@@ -130,5 +146,22 @@ func TestFailuresWithoutAVersionCountForTheOneOfTheirTime(t *testing.T) {
 	stable, candidate := m.runs(&api.ZoneVersion{Version: 2, Runs: []api.Runs{{Calls: 9, Errors: 9}}}, 1, 2)
 	if stable.Calls != 92 || stable.Errors != 2 || candidate.Errors != 7 {
 		t.Errorf("stable %+v, candidate %+v", stable, candidate)
+	}
+}
+
+func TestWhoHoldsAWave(t *testing.T) {
+	passed := Verdict{Wave: 1, Place: "a", State: Passed}
+	broken := Verdict{Wave: 1, Place: "b", Zone: "b"}
+	broken.judge(api.Runs{Calls: 60}, api.Runs{Calls: 4, Errors: 4}, 200, DefaultSlowMargin)
+	if quorumOf([]Verdict{passed, broken}, 1, false).reached() {
+		t.Errorf("the wave passes over %v", broken)
+	}
+	for _, calls := range []uint64{9, 10} {
+		hub := Verdict{Wave: 2, State: Waiting, Stable: Counts{Calls: calls}}
+		both := []Verdict{passed, hub}
+		if quorumOf(both, 2, true).reached() != (calls < minCalls) || quorumOf(both, 2, false).reached() ||
+			quorumOf(both[1:], 2, true).reached() {
+			t.Errorf("a waiting hub with %d earlier calls has the wrong vote", calls)
+		}
 	}
 }

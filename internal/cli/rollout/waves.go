@@ -47,8 +47,8 @@ func ParseWaves(text string) (Waves, error) {
 	return append(waves, everywhere), nil
 }
 
-// ParseBake reads a bake time.
-func ParseBake(text string) (*time.Duration, error) {
+// ParseDuration reads a bake time or a margin.
+func ParseDuration(text string) (*time.Duration, error) {
 	bake, err := time.ParseDuration(text)
 	if err != nil || bake < 0 || bake.Milliseconds() > api.MaxBakeMs {
 		return nil, errors.New("want a duration such as 10m, up to 168h")

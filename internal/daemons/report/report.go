@@ -232,7 +232,7 @@ func (r *Report) AddRollout(now time.Time, id string, rollout *api.ZoneRollout) 
 	if rollout == nil || len(r.StalledRollouts) == MaxListed {
 		return
 	}
-	if baked := time.UnixMilli(rollout.Status.SinceMs + rollout.Status.Plan.BakeMs); now.Sub(baked) > time.Hour {
+	if rollout.Status.Stalled(now) {
 		r.StalledRollouts = append(r.StalledRollouts, id)
 	}
 }

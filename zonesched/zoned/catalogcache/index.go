@@ -17,6 +17,7 @@ type Index struct {
 	functions sync.Map                         // ID -> *api.Function, which is never modified
 	published sync.Map                         // ID -> *api.Published, likewise
 	resources [len(resourceKinds) + 1]sync.Map // key -> *api.Resource; see ofKind
+	rollouts  sync.Map                         // ID -> *api.Rollout, of published
 	accounts  sync.Map                         // tenant -> *api.Account
 	tokens    sync.Map                         // hash -> *api.Resource
 	issuers   sync.Map                         // issuerKey -> []*api.Resource, sorted by name
@@ -58,6 +59,11 @@ func (x *Index) Published(id string) api.Published {
 		return *p.(*api.Published)
 	}
 	return api.Published{}
+}
+
+// EachRollout is EachFunction for the rollouts in progress.
+func (x *Index) EachRollout(yield func(string, *api.Rollout) bool) {
+	x.rollouts.Range(func(id, r any) bool { return yield(id.(string), r.(*api.Rollout)) })
 }
 
 // SketchSecret returns the cluster's secret for the salts of sketches, or "" if the catalog has none yet.
@@ -127,6 +133,11 @@ func (x *Index) publish(id string, p *api.Published) (withdrawn []string) {
 		if !slices.ContainsFunc(p.Versions, func(f api.Function) bool { return f.Key() == old.Key() }) {
 			withdrawn = append(withdrawn, old.Key())
 		}
+	}
+	if p.Rollout == nil {
+		x.rollouts.Delete(id)
+	} else {
+		x.rollouts.Store(id, &p.Rollout.Status)
 	}
 	if p.Empty() {
 		x.published.Delete(id)
