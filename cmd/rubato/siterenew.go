@@ -28,7 +28,10 @@ func newSiteRenew(getenv func(string) string) *cobra.Command {
 them. No secret crosses a link, and nothing restarts. Run it where the directory of "rubato init" is.
 
 The command first lists the sites and asks, since a stolen site that still has its link would get new
-certificates, too. It fails if it has not renewed a site, and names each: repeat it when they are back.`,
+certificates, too. It fails if it has not renewed a site, and names each: repeat it when they are back.
+
+A site keeps its link when its certificates expire, so that this command can still repair it. So --except does not
+lock a site out: only "rubato revoke" does.`,
 		Example: "  rubato site renew\n  rubato site renew --except shop7\n  rubato site renew shop3 --yes",
 		RunE: func(cmd *cobra.Command, named []string) error {
 			c, err := o.open()

@@ -2,6 +2,7 @@ package servers
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -15,7 +16,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"strings"
+	"syscall"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -52,35 +53,68 @@ func (h *Hub) dial(ctx context.Context, address string, client *tls.Config, step
 	if err != nil {
 		return nil, err
 	}
-	c := &hubConn{Conn: tls.Client(plain, verifyingWithoutClock(client, address))}
+	c := &hubConn{}
+	in := bufio.NewReaderSize(plain, maxInfoBytes)
+	c.Conn = tls.Client(proxiedConn{plain, &earlyInfo{conn: c, in: in}}, verifyingWithoutClock(client, address))
 	if !h.TLSFirst {
-		if err := c.readInfo(plain, step); err != nil {
+		_ = plain.SetDeadline(time.Now().Add(step)) // it fails only if the read does
+		if err := c.readInfo(in); err != nil {
 			return nil, err
 		}
 	}
 	began := time.Now()
 	_ = plain.SetDeadline(began.Add(tlsSeconds * time.Second)) // it fails only if the next read does
 	err = c.HandshakeContext(ctx)
-	if netErr, ok := errors.AsType[net.Error](err); ok && netErr.Timeout() {
+	if isOutage(err) {
 		return nil, err
 	} else if err != nil {
 		return nil, fmt.Errorf("TLS handshake %w: %w", errRejected, err)
 	}
 	c.handshake = time.Since(began)
-	if h.TLSFirst {
-		err = c.readInfo(c.Conn, tlsSeconds*time.Second)
+	if c.info == nil {
+		_ = plain.SetDeadline(time.Now().Add(tlsSeconds * time.Second))
+		err = c.readInfo(bufio.NewReaderSize(c.Conn, maxInfoBytes)) // the server then waits, so nothing more is buffered
 	}
 	return c, cmp.Or(err, plain.SetDeadline(time.Time{}))
 }
 
-// readInfo reads the server's first message. The server then waits, so the buffer holds nothing more.
-func (c *hubConn) readInfo(from net.Conn, timeout time.Duration) error {
-	_ = from.SetDeadline(time.Now().Add(timeout)) // it fails only if the read does
-	line, err := bufio.NewReader(io.LimitReader(from, maxInfoBytes)).ReadString('\n')
+// isOutage reports whether a handshake has failed without a reply. A TCP load balancer whose hub is down accepts the
+// connection, and then closes it.
+func isOutage(err error) bool {
+	netErr, ok := errors.AsType[net.Error](err)
+	timedOut := ok && netErr.Timeout()
+	return timedOut || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
+
+// earlyInfo takes the server's first message out of a TLS handshake. If the handshake reaches the hub later than
+// linkFallback, as through a distant proxy, the hub has sent that message as plain text, and then continues with TLS.
+type earlyInfo struct {
+	conn    *hubConn
+	in      *bufio.Reader
+	checked bool
+}
+
+func (e *earlyInfo) Read(p []byte) (int, error) {
+	if !e.checked {
+		e.checked = true
+		first, err := e.in.Peek(1)
+		if err == nil && first[0] == 'I' { // no TLS record has this type
+			err = e.conn.readInfo(e.in)
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return e.in.Read(p)
+}
+
+// readInfo reads the server's first message, which must fit into the reader's buffer.
+func (c *hubConn) readInfo(from *bufio.Reader) error {
+	line, err := from.ReadSlice('\n')
 	if err != nil {
 		return fmt.Errorf("no greeting from the hub: %w", err)
 	}
-	err = json.Unmarshal([]byte(strings.TrimPrefix(line, "INFO ")), &c.info)
+	err = json.Unmarshal(bytes.TrimPrefix(line, []byte("INFO ")), &c.info)
 	if err != nil || c.info == nil {
 		return errors.New("the server is not a hub: check the setting hub")
 	}
@@ -117,7 +151,7 @@ func (h *Hub) connect(ctx context.Context, address string, step time.Duration) (
 		return nil, fmt.Errorf("proxy %s: %w", next, err)
 	case resp.StatusCode >= http.StatusInternalServerError:
 		return nil, fmt.Errorf("proxy %s does not reach the hub: %.80s", next, resp.Status)
-	case resp.StatusCode != http.StatusOK:
+	case resp.StatusCode/100 != 2:
 		return nil, fmt.Errorf("proxy %s has %w the connection: %.80s", next, errRejected, resp.Status)
 	}
 	early := io.LimitReader(buffered, int64(buffered.Buffered())) // the hub may speak first

@@ -2,6 +2,8 @@ package servers
 
 import (
 	"context"
+	"crypto/rand"
+	"crypto/subtle"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -11,6 +13,8 @@ import (
 	"net"
 	"net/url"
 	"os"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,9 +30,10 @@ import (
 // second, resolves the hub's name although there is a proxy, needs the right date, and waits only 2 s for the reply to
 // its CONNECT. So with TLS, it dials a tunnel on loopback instead, one for each address of the hub:
 //
-//  1. The tunnel connects to the hub, completes the TLS handshake, and reads the hub's first message (INFO).
-//  2. It passes that message on, accepts the TLS handshake that it demands, and then copies bytes in both directions.
-//     The NATS server authenticates with its credentials as usual, so the tunnel gives other local programs nothing.
+//  1. The NATS server begins a TLS handshake with the tunnel, whose server name is a secret of this process. The tunnel
+//     closes the connections of other local programs, which could otherwise occupy it.
+//  2. The tunnel connects to the hub, completes that TLS handshake, and reads the hub's first message (INFO). It passes
+//     that message on, and then copies bytes in both directions. The NATS server authenticates at the hub as usual.
 //  3. On a slow link of a joined site, the first INFO also gets the permissions that a second one would bring. It loses
 //     the promise of that one, and the offer of compression, which would repeat the promise. The NATS server then
 //     counts the link as established without waiting.
@@ -56,11 +61,13 @@ type tunnel struct {
 	address string
 	tls     *tls.Config
 	ln      net.Listener
+	secret  string
 	log     *slog.Logger
 
 	silenceTimeout atomic.Int64 // a time.Duration, which each start of the NATS server sets
 	moved          atomic.Bool  // this side has closed the current link, in order to move it
 
+	mu                   sync.Mutex // held while a connection is carried
 	warnings             rate.Sometimes
 	failures, rejections int // in a row
 	slow                 bool
@@ -77,12 +84,13 @@ func (s *Servers) startTunnels(log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
+	secret := strings.ToLower(rand.Text())
 	for _, address := range hub.Addresses {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			return fmt.Errorf("servers link: %w", err)
 		}
-		t := &tunnel{hub: hub, address: address, tls: client, ln: ln, log: log}
+		t := &tunnel{hub: hub, address: address, tls: client, ln: ln, secret: secret, log: log}
 		t.warnings.Interval = time.Minute
 		s.tunnels = append(s.tunnels, t)
 		s.watcher.Go(func() { t.run(s.watcher.Ctx) })
@@ -99,27 +107,50 @@ func (s *Servers) useTunnels(o *server.Options) {
 		r.URLs[i] = &url.URL{Scheme: "nats-leaf", Host: t.ln.Addr().String()}
 		r.TLS = true
 		r.TLSTimeout = tlsSeconds
-		r.TLSConfig = &tls.Config{InsecureSkipVerify: true} // this process holds the port, and the tunnel verifies the hub
-		r.FirstInfoTimeout = time.Minute                    // the tunnel gives up first
+		r.TLSHandshakeFirst = true
+		// This process holds the port, and the tunnel verifies the hub.
+		r.TLSConfig = &tls.Config{InsecureSkipVerify: true, ServerName: t.secret}
+		r.FirstInfoTimeout = time.Minute // the tunnel gives up first
 	}
 }
 
 func (t *tunnel) run(ctx context.Context) {
 	context.AfterFunc(ctx, func() { _ = t.ln.Close() })
+	var connections sync.WaitGroup
+	defer connections.Wait()
 	for ctx.Err() == nil {
 		local, err := t.ln.Accept()
 		if err != nil {
 			tasks.Sleep(ctx, linkRetry) // the process may be out of descriptors
 			continue
 		}
-		if time.Now().After(t.pausedUntil) {
-			err = t.carry(ctx, local)
-			t.pausedUntil = time.Now().Add(t.pauseAfter(err))
+		connections.Go(func() { t.serve(ctx, local) })
+	}
+}
+
+// serve carries a connection if it is the NATS server's.
+func (t *tunnel) serve(ctx context.Context, plain net.Conn) {
+	defer func() { _ = plain.Close() }() // nothing is left to write
+	local := tls.Server(plain, &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if subtle.ConstantTimeCompare([]byte(hello.ServerName), []byte(t.secret)) != 1 {
+			return nil, errors.New("not the NATS server")
 		}
-		_ = local.Close() // nothing is left to write
-		if err != nil && ctx.Err() == nil {
-			t.warnings.Do(func() { t.log.Warn("no link to the hub; retrying", "address", t.address, "err", err) })
-		}
+		return t.tls.GetClientCertificate(nil)
+	}})
+	handshake, cancel := context.WithTimeout(ctx, patientDial)
+	defer cancel()
+	if local.HandshakeContext(handshake) != nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if time.Now().Before(t.pausedUntil) {
+		return
+	}
+	err := t.carry(ctx, local)
+	t.pausedUntil = time.Now().Add(t.pauseAfter(err))
+	if err != nil && ctx.Err() == nil {
+		t.warnings.Do(func() { t.log.Warn("no link to the hub; retrying", "address", t.address, "err", err) })
 	}
 }
 
@@ -147,7 +178,7 @@ func (t *tunnel) pauseAfter(err error) time.Duration {
 }
 
 // carry returns when the link is closed. Its error says why it was never established, or that the hub is silent.
-func (t *tunnel) carry(ctx context.Context, local net.Conn) error {
+func (t *tunnel) carry(ctx context.Context, local *tls.Conn) error {
 	ctx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	t.moved.Store(false)
@@ -172,15 +203,12 @@ func (t *tunnel) carry(ctx context.Context, local net.Conn) error {
 		return err
 	}
 	began := time.Now()
-	context.AfterFunc(ctx, func() { _ = local.Close() })
-	inner := tls.Server(local, &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-		return t.tls.GetClientCertificate(nil)
-	}})
+	context.AfterFunc(ctx, func() { _ = local.NetConn().Close() })
 	wait := tasks.Background(ctx, func(context.Context) {
-		_, _ = io.Copy(remote, inner) // NATS logs why a link is closed
+		_, _ = io.Copy(remote, local) // NATS logs why a link is closed
 		hangUp()
 	})
-	_, err = io.Copy(inner, timedReader{remote, time.Duration(t.silenceTimeout.Load())})
+	_, err = io.Copy(local, timedReader{remote, time.Duration(t.silenceTimeout.Load())})
 	hangUp()
 	wait()
 	if errors.Is(err, os.ErrDeadlineExceeded) {

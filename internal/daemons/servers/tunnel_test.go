@@ -123,3 +123,46 @@ func TestTunnelRetriesIfTheHubFallsSilent(t *testing.T) {
 		}
 	}
 }
+
+func TestDialThroughMiddleboxes(t *testing.T) {
+	t.Parallel()
+	h := newSplitHub(t)
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	t.Cleanup(func() { _ = ln.Close() })
+	go func() {
+		down, _ := ln.Accept()
+		_ = down.Close()
+		site, _ := ln.Accept()
+		hub, _ := net.Dial("tcp", h.addresses["a"])
+		_, _ = io.CopyN(site, hub, 1) // the handshake arrives only after the hub has begun to speak
+		go func() { _, _ = io.Copy(site, hub) }()
+		_, _ = io.Copy(hub, site)
+		_ = hub.Close()
+	}()
+	hub := Hub{TLSFirst: true}
+	_, err = hub.dial(t.Context(), ln.Addr().String(), h.link.tls, time.Minute)
+	if err == nil || errors.Is(err, errRejected) {
+		t.Errorf("through a load balancer without a hub: %v", err)
+	}
+	_, err = hub.dial(t.Context(), ln.Addr().String(), h.link.tls, time.Minute)
+	must(t, err)
+}
+
+func TestTunnelServesNoOtherProgram(t *testing.T) {
+	t.Parallel()
+	h := newSplitHub(t)
+	h.linked(t)
+	for _, own := range h.site.tunnels {
+		for range 50 {
+			idle, err := net.Dial("tcp", own.ln.Addr().String())
+			must(t, err)
+			t.Cleanup(func() { _ = idle.Close() })
+		}
+		if _, err := tls.Dial("tcp", own.ln.Addr().String(), &tls.Config{InsecureSkipVerify: true}); err == nil {
+			t.Error("a handshake without the secret succeeds")
+		}
+	}
+	h.link.moveTo(t.Context(), []hubServer{{name: "absent"}})
+	h.linked(t)
+}
