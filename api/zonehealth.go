@@ -1,6 +1,9 @@
 package api
 
-import "math/bits"
+import (
+	"math/bits"
+	"time"
+)
 
 // ZoneHealth is the part of a Digest by which the hub watches a zone. It has only numbers, since it crosses a site's
 // link each second. The texts of problems are fetched on demand.
@@ -122,4 +125,30 @@ type FunctionZones struct {
 	LastRollout *RolloutEnd `json:"last_rollout,omitempty"`
 	// Zones are those where it may run, in order of name.
 	Zones []ZoneVersion `json:"zones"`
+}
+
+// CatalogProgress tells whether a zone has a link, but has lacked changes for ten minutes without getting any.
+type CatalogProgress struct {
+	revision      uint64
+	since, seenAt time.Time
+}
+
+const (
+	stallTimeout = 10 * time.Minute
+	// linkGap is the time without an observation that counts as a lost link. A metered link reports each minute.
+	linkGap = 2 * time.Minute
+)
+
+// Observe takes the revision that the zone has and the one that it should have, whenever a message crosses its link.
+func (p *CatalogProgress) Observe(now time.Time, has, wanted uint64) {
+	if has >= wanted || has != p.revision || now.Sub(p.seenAt) > linkGap {
+		p.since = now
+	}
+	p.revision = has
+	p.seenAt = now
+}
+
+// Stalled reports whether the zone is stuck.
+func (p *CatalogProgress) Stalled(now time.Time) bool {
+	return now.Sub(p.seenAt) <= linkGap && p.seenAt.Sub(p.since) >= stallTimeout
 }

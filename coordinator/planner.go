@@ -273,6 +273,8 @@ type ZoneStatus struct {
 	Generation uint64 `json:",omitempty"`
 	JoinedSite string `json:",omitempty"`
 	Behind     bool   `json:",omitempty"`
+	// Stalled is api.CatalogProgress.Stalled.
+	Stalled bool `json:",omitempty"`
 }
 
 // Has reports whether the zone is known to have a revision of the catalog, with all code.

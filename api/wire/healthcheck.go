@@ -68,3 +68,16 @@ func (c *HealthCheck) Limit() {
 		r.Problem, r.Fix = r.Problem[:min(len(r.Problem), MaxRemark)], r.Fix[:min(len(r.Fix), MaxRemark)]
 	}
 }
+
+// These remarks are about a zone that has a link, but does not follow the catalog. Both ends of the link report them.
+var (
+	DivergedRemark = Remark{
+		Urgent: true, Problem: "may miss deployments and revocations, since the coordinators were restored",
+		Fix: `For joined sites, run "rubato restore --finish"; those of 0.7.0 and 0.8.0 then follow, but report this ` +
+			"until they restart. Restart all other schedulers.",
+	}
+	StalledRemark = Remark{
+		Urgent: true, Problem: "has a link, but has applied no deployments or revocations for ten minutes",
+		Fix: "Check the log and the disk of its leader, and upgrade it if it runs an older release.",
+	}
+)

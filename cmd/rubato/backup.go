@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 
@@ -16,7 +17,8 @@ import (
 // backupFlags are the flags of "rubato backup" and "rubato restore".
 type backupFlags struct {
 	backup.Options
-	output string
+	output      string
+	finish, yes bool
 }
 
 func (o *backupFlags) add(cmd *cobra.Command) {
@@ -26,7 +28,7 @@ func (o *backupFlags) add(cmd *cobra.Command) {
 		`NATS server URLs, such as nats://USER:PASSWORD@10.0.0.1:4222, for clusters not created by "rubato init"`)
 	f.StringVar(&o.Creds, "creds", "", "with --nats: credentials file of a NATS user with full permissions")
 	f.StringVar(&o.CA, "ca", "", "with --nats: CA certificate (PEM) of the NATS servers")
-	f.StringSliceVar(&o.Without, "without", nil, "edge sites to skip, for example because they are unreachable")
+	f.StringSliceVar(&o.Without, "without", nil, "edge sites to skip, as names or patterns such as 'shop-*'")
 	_ = cmd.MarkFlagDirname("cluster") // the flag exists
 	addOutput(cmd, &o.output)
 }
@@ -38,14 +40,22 @@ func (o *backupFlags) run(do func(cmd *cobra.Command, file string) (*backup.Summ
 			return err
 		}
 		o.Progress = cmd.ErrOrStderr()
+		if o.finish {
+			return backup.Finish(cmd.Context(), &o.Options, func() error {
+				if o.yes {
+					return nil
+				}
+				return askConsent(cmd, "Finish the restore?")
+			})
+		}
 		s, err := do(cmd, a[0])
-		if err != nil || s == nil {
+		if s == nil {
 			return err
 		}
 		const heading = "FUNCTIONS\tOBJECTS\tMODEL PARTS\tPOLICY SETTINGS\tSIZE\tSCHEDULES\tSECRETS\tTENANTS\tTOKENS" +
-			"\tSOURCES"
-		return show(cmd, o.output, s, heading, oneRow(s.Functions, s.Objects, s.Models, s.Settings,
-			console.Size(s.Bytes), s.Schedules, s.Secrets, s.Tenants, s.Tokens, s.Sources))
+			"\tSOURCES\tUNREACHED SITES"
+		return errors.Join(err, show(cmd, o.output, s, heading, oneRow(s.Functions, s.Objects, s.Models, s.Settings,
+			console.Size(s.Bytes), s.Schedules, s.Secrets, s.Tenants, s.Tokens, s.Sources, len(s.Unreached))))
 	}
 }
 
@@ -61,6 +71,9 @@ The backup contains functions (code, versions, aliases and limits), schedules, s
 policy settings, input objects including those of edge sites, tenants, tokens, issuers, usage and audit records,
 the shared model, and the cluster directory with its keys. It does not contain asynchronous calls, or the MQTT
 messages that sources have spooled.
+
+Joined sites that accept no connection are skipped, and -o json names them. If an earlier backup has reached one of
+them, the file is written, but the exit code is 1.
 
 Protect FILE like the cluster directory: it grants full access to the cluster.`,
 		Example: "  rubato backup rubato-$(date +%F).tar\n  rubato backup rubato.tar --without shop\n" +
@@ -85,7 +98,16 @@ func (o *backupFlags) save(cmd *cobra.Command, file string) (*backup.Summary, er
 func newRestore() *cobra.Command {
 	o := &backupFlags{}
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Restore a backup into a running cluster", Args: cobra.ExactArgs(1),
+		Use: "restore FILE", Short: "Restore a backup into a running cluster",
+		Args: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case !o.finish:
+				return cobra.ExactArgs(1)(cmd, args)
+			case len(args) > 0:
+				return usage("--finish takes no file: restore the file first, and finish afterwards")
+			}
+			return nil
+		},
 		Long: `Restore a backup from FILE, or from standard input if FILE is "-", into a running cluster. The
 whole file is verified first, and a summary of the changes is printed.
 
@@ -100,12 +122,17 @@ Sources continue at their brokers' positions. If the cluster of the backup still
 clusters with the same source take messages from each other.
 
 If the cluster directory of "rubato init" is missing, only that directory is restored. Start the machines with
-its files, then run the command again. If etcd also lost its data, increase etcd.generation on all schedulers.`,
-		Example: "  rubato restore rubato.tar --dry-run\n  rubato restore rubato.tar",
+its files, then run the command again. If etcd also lost its data, increase etcd.generation on all schedulers.
+
+If the coordinators had lost their data, joined sites keep what they run, and get no changes. Deploy again what is
+newer than the backup, and then run this command with --finish instead of FILE.`,
+		Example: "  rubato restore rubato.tar --dry-run\n  rubato restore rubato.tar\n  rubato restore --finish",
 		RunE:    o.run(o.restore),
 	}
 	o.add(cmd)
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "verify the backup and print the changes without applying them")
+	cmd.Flags().BoolVar(&o.finish, "finish", false, "make joined sites follow the restored hub, and drop what it lacks")
+	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "with --finish: do not ask for confirmation")
 	cmd.Flags().BoolVar(&o.NoSources, "no-sources", false, "restore no sources, as for a copy of a running cluster")
 	cmd.Flags().StringVar(&o.HubKey, "hub-key", "",
 		"file of the hub key, which signs changes of tenants and tokens (default: that in the cluster directory)")

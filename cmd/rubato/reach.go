@@ -40,7 +40,7 @@ var unreachedMeans = map[string]string{
 	admin.ReachSilent:  "it does not respond. If it still runs, the previous state applies there until it reconnects",
 	admin.ReachOlder: "it runs an older release, which accepts only the tokens of its file and ignores tenants' " +
 		"limits and suspensions. Upgrade it",
-	admin.ReachDiverged: "it misses changes since the coordinators were restored. Restart it",
+	admin.ReachDiverged: "it may miss changes since the coordinators were restored: see rubato doctor",
 	admin.ReachOffline:  "it is offline. The previous state applies there until it reconnects",
 	admin.ReachForgotten: "it has been offline for more than a day. Unless it was removed, the previous state applies " +
 		"there until it reconnects",

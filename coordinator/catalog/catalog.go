@@ -80,8 +80,9 @@ func reject(code api.Code, format string, args ...any) Result {
 
 // Catalog is the state. Create it with New or Restore.
 type Catalog struct {
-	index uint64
-	chain Hash
+	index  uint64
+	offset uint64 // see restored.go
+	chain  Hash
 	// version is the newest one of the commands. After Restore it is that of the snapshot, which can be lower.
 	version int
 
@@ -162,7 +163,7 @@ func (c *Catalog) apply(index uint64, cmd Command, raw []byte) Result {
 		return reject(api.CodeOf(err), "%v", err)
 	}
 	if cmd.RequestID == "" {
-		return c.auditedChange(index, &cmd)
+		return c.auditedChange(c.raiseOffset(&cmd), &cmd)
 	}
 	key, sum := requestKey(&cmd), Hash(sha256.Sum256(raw))
 	if cmd.Stamp != nil {
@@ -179,7 +180,7 @@ func (c *Catalog) apply(index uint64, cmd Command, raw []byte) Result {
 		r.Repeated = true
 		return r
 	}
-	r := c.auditedChange(index, &cmd)
+	r := c.auditedChange(c.raiseOffset(&cmd), &cmd)
 	if r.Code == api.CodeOK {
 		c.requests.add(request{Key: key, Sum: sum, Result: r})
 	}
@@ -205,6 +206,8 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.deleteFunction(index, cmd.Tenant, cmd.Name)
 	case StepRollout:
 		return c.stepRollout(index, cmd)
+	case FinishRestore:
+		return c.finishRestore(index)
 	case PutZone:
 		return c.putZone(index, *cmd.Zone)
 	case DeleteZone:

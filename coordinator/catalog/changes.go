@@ -39,7 +39,8 @@ func (k EntryKind) String() string {
 // a single entry may be larger.
 const MaxPageBytes = 512 << 10
 
-// Entry is one item of the catalog. Rev is the index of the command that last changed it.
+// Entry is one item of the catalog. Rev is the index of the command that last changed it, plus
+// Catalog.RevisionOffset.
 // Exactly one of the values is set. After deletion only Function and Resource are, which keep their names.
 type Entry struct {
 	Rev      uint64            `msgpack:"r"`

@@ -80,6 +80,8 @@ const (
 	StepRollout Kind = 30
 	// SetMark copies Marks from Controls to Tenant/Name.
 	SetMark Kind = 31
+	// FinishRestore raises all further revisions by Target, a Unix time in ms. See restored.go.
+	FinishRestore Kind = 32
 )
 
 var kinds = [...]string{
@@ -92,7 +94,7 @@ var kinds = [...]string{
 	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule", SetPrivate: "set-private", Restart: "restart",
 	SetAccess: "set-access", ConfirmPurge: "confirm-purge", RetireZone: "retire-zone",
 	PauseSource: "pause-source", ResumeSource: "resume-source", SetEagerForwarding: "set-eager-forwarding",
-	StepRollout: "step-rollout", SetMark: "set-mark",
+	StepRollout: "step-rollout", SetMark: "set-mark", FinishRestore: "finish-restore",
 }
 
 func (k Kind) String() string {
@@ -251,6 +253,8 @@ func (c *Command) Validate() error {
 		return errors.Join(c.validateName(), api.CheckAlias(c.Alias.Name))
 	case StepRollout:
 		return errors.Join(c.validateName(), cmp.Or(c.Step, &api.RolloutStep{}).Validate())
+	case FinishRestore:
+		return nil
 	case Restart:
 		return c.validateName()
 	case SetMaxRunning, SetAsync, SetPrivate, SetEagerForwarding, SetMark:

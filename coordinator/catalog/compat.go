@@ -18,7 +18,7 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
-	case c.Kind == SetMark, len(c.Marks) > 0:
+	case c.Kind == SetMark, len(c.Marks) > 0, c.Kind == FinishRestore:
 		v = 9
 	case c.Zone != nil && c.Zone.Generation != 0, c.Resource != nil && ResourceVersion(c.Resource) == shopsVersion:
 		v = shopsVersion
@@ -184,6 +184,9 @@ func (s *Snapshot) version() byte {
 	v := 1
 	if len(s.audit) > 0 {
 		v = AuditVersion
+	}
+	if s.head.Offset > 0 {
+		v = restoredVersion
 	}
 	for _, e := range s.entries {
 		v = max(v, e.version())

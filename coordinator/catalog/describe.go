@@ -21,7 +21,7 @@ var actions = map[Kind]string{
 	PutAlias: "alias.set", DeleteAlias: "alias.delete",
 	PauseSchedule: "schedule.pause", ResumeSchedule: "schedule.resume", PutPolicy: "policy.set",
 	PauseSource: "source.pause", ResumeSource: "source.resume", RetireZone: "zone.retire",
-	SetEagerForwarding: "function.forwarding", SetMark: "function.mark",
+	SetEagerForwarding: "function.forwarding", SetMark: "function.mark", FinishRestore: "restore.finish",
 }
 
 // describe returns what a successful command did to the entry old. It copies only fields that are no secret.

@@ -48,7 +48,7 @@ func (c *Catalog) SiteView(name string) (v SiteView) {
 	if r == nil {
 		return v
 	}
-	v.Rev, v.ID = r.Rev, api.Hash(fmt.Sprint(r.Rev, r.Site.Tenants, c.siteSums[""]))|1
+	v.Rev, v.ID = r.Rev, api.Hash(fmt.Sprint(r.Rev+c.offset, r.Site.Tenants, c.siteSums[""]))|1
 	for _, tenant := range r.Site.Tenants {
 		v.AccessSum += c.siteSums[tenant]
 	}

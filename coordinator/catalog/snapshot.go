@@ -33,6 +33,7 @@ type snapshotHeader struct {
 	Requests int    `msgpack:"q"`
 	Entries  int    `msgpack:"e"`
 	Audit    int    `msgpack:"au,omitempty"`
+	Offset   uint64 `msgpack:"of,omitempty"`
 }
 
 // Snapshot is the catalog at one index. It shares the entries, which are never modified. So it is cheap to take, and
@@ -56,7 +57,7 @@ func (c *Catalog) Snapshot() *Snapshot {
 	s.audit = slices.Clone(c.audit.all)
 	s.head = snapshotHeader{
 		Index: c.index, Chain: c.chain, Pools: len(s.pools), Requests: len(s.requests), Entries: len(s.entries),
-		Audit: len(s.audit),
+		Audit: len(s.audit), Offset: c.offset,
 	}
 	return s
 }
@@ -148,6 +149,7 @@ func restore(in *recordReader) (*Catalog, error) {
 			api.ErrInvalid, head.Pools, head.Requests, head.Entries)
 	}
 	c := New()
+	c.offset = head.Offset
 	c.index, c.chain, c.version = head.Index, head.Chain, int(magic[len(snapshotMagic)])
 	if err := c.restoreRecords(in, &head); err != nil {
 		return nil, err
@@ -196,7 +198,7 @@ func (c *Catalog) restoreAudit(in *recordReader, n int) error {
 
 // admit checks the form of an entry before it adds the entry. Later code relies on this form.
 func (c *Catalog) admit(e *Entry) error {
-	ok := e.version() <= c.version && e.Rev > c.Revision() && e.Rev <= c.index && c.entries[e.id()] == nil
+	ok := e.version() <= c.version && e.Rev > c.Revision() && e.Rev <= c.index+c.offset && c.entries[e.id()] == nil
 	switch e.Kind {
 	case FunctionEntry:
 		ok = ok && e.Function != nil && e.Deleted == (len(e.Function.Versions) == 0) &&

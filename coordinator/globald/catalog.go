@@ -67,7 +67,7 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if err != nil {
 		return catalog.Result{}, err
 	}
-	if cmd.Kind == catalog.SetAccess || cmd.Kind == catalog.RetireZone {
+	if cmd.Kind == catalog.SetAccess || cmd.Kind == catalog.RetireZone || cmd.Kind == catalog.FinishRestore {
 		if err := s.verify(c); err != nil {
 			return catalog.Result{}, err
 		}
@@ -255,6 +255,9 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 			}
 		case catalog.FunctionEntry:
 			newest, published := e.Function.ForZone(p.Zone, reads)
+			if p.Site != "" { // a restore reuses version numbers, so the site must replace its sandboxes
+				published.Controls.Restarts += c.RevisionOffset()
+			}
 			if newest == nil || newest.IsModel() && p.Reads < reads { // older commands would back up a model as code
 				ch.Deleted = append(ch.Deleted, e.Key)
 				continue

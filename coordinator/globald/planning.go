@@ -28,6 +28,7 @@ type planning struct {
 	merges uint64 // successful ones
 	// deployedRev is catalog.Catalog.DeployedRevision.
 	deployedRev uint64
+	progress    map[string]api.CatalogProgress // by zone; catalog.MaxZoneNames limits it
 	// linksUnsent: a table failed to commit, so zones may not have pulled its links. The planner is then told that there
 	// are none, and proposes them again.
 	linksUnsent bool
@@ -41,7 +42,7 @@ func newPlanning(
 ) *planning {
 	return &planning{
 		self: self, core: core, merge: merge, timer: time.NewTimer(time.Hour),
-		known: map[string]*catalog.Zone{}, adding: map[string]bool{},
+		known: map[string]*catalog.Zone{}, adding: map[string]bool{}, progress: map[string]api.CatalogProgress{},
 	}
 }
 
@@ -57,6 +58,7 @@ func (p *planning) onDigest(g *api.Digest) {
 			p.propose(catalog.Command{Kind: catalog.PutZone, Zone: zone},
 				func(bool) { delete(p.adding, g.Zone) }) // if this failed, the next digest retries
 		}
+		p.noteProgress(g)
 		p.step(&coordinator.Event{Kind: coordinator.DigestArrived, Digest: *g})
 	})
 }

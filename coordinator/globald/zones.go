@@ -26,8 +26,18 @@ func (p *planning) zones() []coordinator.ZoneStatus {
 		z.Generation = p.known[z.Name].Generation
 		z.JoinedSite = p.joined[z.Name]
 		z.Behind = z.Digest.Health != nil && !z.Has(p.deployedRev)
+		z.Stalled = new(p.progress[z.Name]).Stalled(time.Now())
 	}
 	return all
+}
+
+// noteProgress follows the revisions in a known zone's digests.
+func (p *planning) noteProgress(d *api.Digest) {
+	if d.Health != nil && p.known[d.Zone] != nil {
+		progress := p.progress[d.Zone]
+		progress.Observe(time.Now(), d.Health.Revision, p.deployedRev)
+		p.progress[d.Zone] = progress
+	}
 }
 
 // unlinked returns Status.Unlinked.

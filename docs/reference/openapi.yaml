@@ -4838,6 +4838,7 @@ components:
         State: {type: string, enum: [live, silent, unheard, unlinked], description: Only `live` zones are known to serve calls.}
         Heard: {type: boolean, description: A digest has arrived.}
         Stale: {type: boolean, description: The digest is too old to use.}
+        Stalled: {type: boolean, description: It has a link but has lacked changes for ten minutes.}
         Age: {type: integer, format: int64, description: 'Age of the digest, in nanoseconds.'}
         Digest: {$ref: '#/components/schemas/ZoneDigest'}
         Pending: {type: integer, description: Model updates that await a merge.}

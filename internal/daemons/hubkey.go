@@ -23,7 +23,7 @@ func (z *Zone) accessReport(ctx context.Context) *report.Access {
 	if err != nil {
 		r.HubKeyError = err.Error()
 	}
-	if !r.Used {
+	if !r.Used && len(z.Daemon.Catalog.Resources(api.KindSite, "")) == 0 { // older sites tell only here of a restore
 		return r
 	}
 	r.RiskyRules = map[string][]string{}

@@ -308,7 +308,7 @@ func TestCatalogueOfABackup(t *testing.T) {
 		polltest.Until(t, "a word of it", func() bool {
 			select {
 			case line := <-says:
-				return strings.Contains(line, "restart all schedulers")
+				return strings.Contains(line, "restored from a backup")
 			default:
 				return false
 			}

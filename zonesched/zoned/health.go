@@ -52,6 +52,7 @@ func (s *scheduler) problems() zoneview.Problems {
 	if s.deps.HealthCheck != nil {
 		all.Add(s.cfg.Name, s.deps.HealthCheck().Remarks...)
 	}
+	all.Add("", s.catalogRemarks()...)
 	if r := s.sessions.Callers.Core.Retention(time.Now()); r.Age < minRetention {
 		all.Add("", wire.Remark{
 			Problem: fmt.Sprintf("its cache for idempotency keys is full, so retries of tenant %s run again after %v",

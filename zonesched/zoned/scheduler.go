@@ -46,16 +46,17 @@ type Stats struct {
 // scheduler feeds the core and executes its actions. It implements session.Loop and catalogcache.Listener.
 type scheduler struct {
 	*env
-	sessions *session.Manager
-	purger   *purger
-	batches  BatchHandler
-	controls func(function string) api.Controls
-	copying  func() int    // see api.Digest
-	revision func() uint64 // see api.ZoneHealth
-	mailbox  *tasks.Mailbox[message]
-	stats    atomic.Pointer[Stats]
-	failing  atomic.Pointer[map[string]int] // see Daemon.FailingNodes
-	drained  atomic.Bool                    // see api.Digest
+	sessions       *session.Manager
+	purger         *purger
+	batches        BatchHandler
+	controls       func(function string) api.Controls
+	copying        func() int // see api.Digest
+	catalogRemarks func() []wire.Remark
+	revision       func() uint64 // see api.ZoneHealth
+	mailbox        *tasks.Mailbox[message]
+	stats          atomic.Pointer[Stats]
+	failing        atomic.Pointer[map[string]int] // see Daemon.FailingNodes
+	drained        atomic.Bool                    // see api.Digest
 	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
 	schedulesChanged chan struct{}
 	sourcesChanged   chan struct{}

@@ -58,6 +58,8 @@ type index struct {
 	Audit   []api.AuditRecord `json:"audit,omitempty"`
 	Pool    string            `json:"pool,omitempty"` // digest of the shared model's manifest
 	Entries []entry           `json:"entries"`
+	// Unreached is as in Summary.
+	Unreached []string `json:"unreached_sites,omitempty"`
 }
 
 // archive writes a backup.

@@ -31,7 +31,7 @@ type Options struct {
 	Creds, CA string
 	// HubKey is the file of the key that signs a restore's changes. If it is empty, that in Dir is used.
 	HubKey string
-	// Without names edge sites to leave out.
+	// Without has names and patterns of edge sites to leave out.
 	Without []string
 	// DryRun makes a restore print its plan only. Overwrite lets it write into a cluster that has other content.
 	DryRun, Overwrite bool
@@ -39,6 +39,8 @@ type Options struct {
 	NoSources bool
 	// Progress receives progress bars and messages for the user.
 	Progress io.Writer
+
+	unreached []string // as in Summary
 }
 
 // Summary counts what a backup has, or what a restore has written.
@@ -58,6 +60,8 @@ type Summary struct {
 	Models    int       `json:"model_parts"`
 	Bytes     int64     `json:"bytes"`
 	Sites     []string  `json:"sites"`
+	// Unreached are the joined sites that have accepted no connection.
+	Unreached []string `json:"unreached_sites,omitempty"`
 }
 
 func newSummary(c *savedCatalog, all sites) *Summary {
@@ -87,7 +91,7 @@ func SaveFile(ctx context.Context, file string, o *Options) (s *Summary, err err
 	if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %s already exists: choose another file name", ErrUsage, file)
 	}
-	all, err := o.connect(ctx)
+	all, err := o.connect(ctx, true)
 	if err != nil {
 		return nil, err
 	}
@@ -104,19 +108,23 @@ func SaveFile(ctx context.Context, file string, o *Options) (s *Summary, err err
 		err = fmt.Errorf("write backup: %w", err)
 	} else if err = os.Rename(part, file); err == nil {
 		s.File = file
-		return s, nil
+		return s, o.checkReached(s)
 	}
 	return nil, errors.Join(err, os.Remove(part))
 }
 
-// Save writes a backup to w.
+// Save writes a backup to w. Like SaveFile, it returns a summary and an error if only checkReached fails.
 func Save(ctx context.Context, w io.Writer, o *Options) (*Summary, error) {
-	all, err := o.connect(ctx)
+	all, err := o.connect(ctx, true)
 	if err != nil {
 		return nil, err
 	}
 	defer all.close()
-	return all.save(ctx, newArchive(w), o)
+	s, err := all.save(ctx, newArchive(w), o)
+	if err != nil {
+		return nil, err
+	}
+	return s, o.checkReached(s)
 }
 
 func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, error) {
@@ -165,6 +173,8 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 	s := newSummary(saved, all)
 	s.Created, s.Audit = to.index.Created, len(to.index.Audit)
 	s.countAccess(saved.Resources)
+	s.Unreached = o.unreached
+	to.index.Unreached = o.unreached
 	for i := range to.index.Entries {
 		s.count(&to.index.Entries[i])
 	}

@@ -181,7 +181,7 @@ func (l *lost) start(name string) (stop func()) {
 func (l *lost) hub(use func(*site) error) {
 	l.t.Helper()
 	o := &Options{Dir: l.dir, Progress: l.t.Output()}
-	places, err := o.connect(l.t.Context())
+	places, err := o.connect(l.t.Context(), true)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -523,7 +523,7 @@ func TestRestoreWaitsForTheStreams(t *testing.T) {
 	ctx, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
 	o := &Options{NATS: []string{server.ClientURL()}, Progress: onWrite(func(string) { giveUp() })}
-	if _, err := o.connect(ctx); err == nil ||
+	if _, err := o.connect(ctx, true); err == nil ||
 		!strings.Contains(err.Error(), "start them") || strings.Contains(err.Error(), "404") {
 		t.Errorf("without streams: %v", err)
 	}
@@ -546,7 +546,7 @@ func TestRestoreWaitsForTheStreams(t *testing.T) {
 			}
 		}
 	})
-	places, err := o.connect(t.Context())
+	places, err := o.connect(t.Context(), true)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -36,7 +37,7 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 	if err != nil {
 		return nil, err
 	}
-	all, err := o.connect(ctx)
+	all, err := o.connect(ctx, true)
 	if err != nil {
 		return nil, err
 	}
@@ -49,13 +50,22 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 	if err != nil {
 		return nil, err
 	}
-	skipped := slices.Concat(o.Without, revokedSites)
+	skipped := revokedSites
+	for i := range ix.Entries {
+		if site := ix.Entries[i].Site; o.skips(site) {
+			skipped = append(skipped, site)
+		}
+	}
 	slices.Sort(skipped)
 	plan, err := all.compare(ctx, ix, slices.Compact(skipped))
 	if err != nil {
 		return nil, err
 	}
 	fmt.Fprint(o.Progress, plan)
+	if len(o.unreached) > 0 {
+		fmt.Fprintf(o.Progress, "warning: these sites accept no connection, and may have newer items than the backup: %s\n",
+			strings.Join(o.unreached, ", "))
+	}
 	switch {
 	case len(plan.access.write) > 0 && hubKey.Empty():
 		return nil, errNoHubKey
@@ -80,6 +90,11 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 		return nil, fmt.Errorf("the restore lacks only the hub key for AWS secrets: %w", err)
 	}
 	s.File, s.Created = name, ix.Created
+	s.Unreached = o.unreached
+	if len(ix.Resources.joinedSites()) > 0 {
+		fmt.Fprintln(o.Progress, "If the coordinators had lost their data, joined sites get no changes yet. Deploy again "+
+			`what is newer than the backup, and then run "rubato restore --finish".`)
+	}
 	fmt.Fprintf(o.Progress, "If etcd also lost its data, increase etcd.generation on all schedulers (currently %d) "+
 		`and restart them. With "rubato site", the setting is scheduler.etcd.generation in `+
 		"site.yaml.\n", all.hub().generation)

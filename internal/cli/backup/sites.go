@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/conf"
@@ -64,8 +65,21 @@ func (all sites) close() {
 	}
 }
 
-// connect connects to the hub and to all edge sites.
-func (o *Options) connect(ctx context.Context) (all sites, err error) {
+// maxDials limits concurrent dials. Most of those to a fleet only wait for their timeout.
+const maxDials = 256
+
+// errUnreachable means that no server of a site has accepted the connection.
+var errUnreachable = errors.New("cannot connect")
+
+// skips reports whether Without names a site.
+func (o *Options) skips(site string) bool {
+	return site != "" && slices.ContainsFunc(o.Without, func(pattern string) bool { return api.MatchZone(pattern, site) })
+}
+
+// connect connects to the hub, and optionally to all sites. A joined site may be behind a router, so it sets
+// o.unreached instead of failing.
+func (o *Options) connect(ctx context.Context, withSites bool) (all sites, err error) {
+	o.unreached = nil
 	defer func() {
 		if err != nil {
 			all.close()
@@ -87,33 +101,64 @@ func (o *Options) connect(ctx context.Context) (all sites, err error) {
 	} else if err != nil {
 		return nil, err
 	}
-	servers := map[string][]string{"": c.Plan.Servers}
-	maps.Copy(servers, c.Plan.Sites)
-	for _, name := range o.Without {
-		isSite := name != "" && servers[name] != nil
-		if !isSite && !slices.Contains(c.Plan.Revoked, name) {
-			return nil, fmt.Errorf("%w: --without %q: the cluster has no such edge site", ErrUsage, name)
+	names := slices.Sorted(maps.Keys(c.Plan.Sites))
+	for _, pattern := range o.Without {
+		matches := func(name string) bool { return api.MatchZone(pattern, name) }
+		if !slices.ContainsFunc(slices.Concat(names, c.Plan.Revoked), matches) {
+			return nil, fmt.Errorf("%w: --without %q: the cluster has no such edge site", ErrUsage, pattern)
 		}
-		delete(servers, name)
 	}
-	for _, name := range slices.Sorted(maps.Keys(servers)) {
-		cfg := allinone.DefaultConfig()
-		file := filepath.Join(o.Dir, servers[name][0], "site.yaml")
-		if err := conf.Load(&cfg, conf.Options{File: file}); err != nil {
-			return all, fmt.Errorf("read the server addresses: %w", err)
+	hub, err := o.dialServer(ctx, c, "", c.Plan.Servers[0], o.Progress)
+	if err != nil {
+		return nil, err
+	}
+	if !withSites {
+		return sites{hub}, nil
+	}
+	edges, err := o.dialSites(ctx, c, slices.DeleteFunc(names, o.skips))
+	return append(sites{hub}, edges...), err
+}
+
+// dialSites returns those that it has reached, also with an error.
+func (o *Options) dialSites(ctx context.Context, c *setup.Cluster, names []string) (reached sites, err error) {
+	dialed, errs := make(sites, len(names)), make([]error, len(names))
+	var dials errgroup.Group
+	dials.SetLimit(maxDials)
+	for i, name := range names {
+		dials.Go(func() error {
+			dialed[i], errs[i] = o.dialServer(ctx, c, name, c.Plan.Sites[name][0], io.Discard)
+			return nil
+		})
+	}
+	err = dials.Wait()
+	for i, name := range names {
+		switch {
+		case errs[i] == nil:
+			reached = append(reached, dialed[i])
+		case c.Plan.IsJoined(name) && errors.Is(errs[i], errUnreachable):
+			o.unreached = append(o.unreached, name)
+		default:
+			err = errors.Join(err, fmt.Errorf("edge site %s (skip it with --without %[1]s): %w", name, errs[i]))
 		}
-		to := cfg.Scheduler.NATS
-		to.CredsFile, to.Inbox = c.Operator(name), ""
-		s, err := dial(ctx, name, to, cfg.Store, o.Progress)
-		if err != nil && name != "" {
-			return all, fmt.Errorf("edge site %s (skip it with --without %[1]s): %w", name, err)
-		} else if err != nil {
-			return all, err
-		}
+	}
+	return reached, err
+}
+
+// dialServer connects to a site with the settings of one of its servers.
+func (o *Options) dialServer(
+	ctx context.Context, c *setup.Cluster, name, server string, progress io.Writer,
+) (*site, error) {
+	cfg := allinone.DefaultConfig()
+	if err := conf.Load(&cfg, conf.Options{File: filepath.Join(o.Dir, server, "site.yaml")}); err != nil {
+		return nil, fmt.Errorf("read the server addresses: %w", err)
+	}
+	to := cfg.Scheduler.NATS
+	to.CredsFile, to.Inbox = c.Operator(name), ""
+	s, err := dial(ctx, name, to, cfg.Store, progress)
+	if err == nil {
 		s.generation, s.zone = cfg.Scheduler.Etcd.Generation, cfg.Zone
-		all = append(all, s)
 	}
-	return all, nil
+	return s, err
 }
 
 func dial(
@@ -122,7 +167,7 @@ func dial(
 	to.Name = "rubato-backup"
 	bus, err := natsbus.Connect(to, slog.New(slog.DiscardHandler))
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: %w", errUnreachable, err)
 	}
 	s := &site{name: name, bus: bus}
 	js, err := jetstream.New(bus.Conn())

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
@@ -87,8 +88,7 @@ func (c *checker) schedulerAccess(s *admin.SchedulerReach) {
 		c.add(severityProblem, where, "runs an older release, which rejects the catalog's tokens and ignores the limits "+
 			"and suspensions of tenants", "Upgrade it, or stop it.")
 	case admin.ReachDiverged:
-		c.add(severityProblem, where, "misses changes of tenants and tokens, since the coordinators were restored",
-			"Restart it.")
+		c.remarks(where, wire.DivergedRemark)
 	}
 	for _, key := range s.Held {
 		kind, rest, _ := strings.Cut(key, "/")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
@@ -23,6 +24,9 @@ func (c *checker) fleet(r *report.Report, asked map[string]*gatewayResponse) {
 		if places.Of(&z.Digest).Kind() == places.UnconfinedSite {
 			c.add(severityNote, "site "+z.Digest.Site, "is unconfined: its machines can read and change all tenants",
 				`If they can be stolen, replace it by a joined site: see docs/guides/edge.md.`)
+		}
+		if z.Stalled {
+			c.remarks(c.part("zone", z.Name), wire.StalledRemark)
 		}
 		if z.Cloned {
 			c.add(severityProblem, c.part("zone", z.Name),

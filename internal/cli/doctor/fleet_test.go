@@ -55,3 +55,12 @@ func TestAForgottenRolloutIsReported(t *testing.T) {
 		t.Errorf("%+v", d.Findings)
 	}
 }
+
+func TestAStalledSiteIsReported(t *testing.T) {
+	gateways := healthy()
+	gateways[1].Report.Zones = []coordinator.ZoneStatus{{Name: "shop", State: coordinator.ZoneLive, Stalled: true}}
+	d := diagnose(gateways, nil, time.Now())
+	if text := d.Text(200); !strings.Contains(text, "PROBLEM  zone shop: has a link, but") {
+		t.Error(text)
+	}
+}

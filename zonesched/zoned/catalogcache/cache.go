@@ -89,7 +89,9 @@ type Cache struct {
 	revision atomic.Uint64 // of the copy, for those who wait for a change
 	// restored is set if the coordinator's catalog is older than the copy.
 	restored atomic.Bool
-	// diverged is set for good when the copy may have missed changes, whatever its revision is.
+	// trouble is why the copy does not follow the coordinator.
+	trouble trouble
+	// diverged is set when the copy may have missed changes, whatever its revision is. Only startOver clears it.
 	diverged     atomic.Bool
 	behind       atomic.Int64 // consecutive pulls that found the catalog below since
 	relayed      atomic.Int64 // consecutive pulls that only succeeded through a peer
@@ -188,6 +190,7 @@ func (c *Cache) Ready() error {
 
 // Announced takes the revision that the coordinator has announced.
 func (c *Cache) Announced(revision uint64) {
+	c.trouble.announced(revision, c.revision.Load())
 	if revision != c.revision.Load() {
 		tasks.Notify(c.refresh)
 	}
@@ -334,6 +337,7 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	c.trouble.replied(&ch)
 	if ch.Code != api.CodeOK {
 		return false, ch.Code.Err("catalog")
 	}
@@ -382,6 +386,7 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 // startOver prepares for a full pull of a joined site's new view. confirm then deletes all that it lacks.
 func (c *Cache) startOver(view uint64) {
 	c.since, c.view, c.received = 0, view, true
+	c.diverged.Store(false)
 	for _, f := range c.Functions("") {
 		c.unconfirmed[f.ID()] = true
 	}
@@ -441,7 +446,8 @@ func (c *Cache) confirm(ch *wire.CatalogChanges) {
 
 // detectRestore logs an error if the coordinator's catalog is older than this copy several times in a row. Once is
 // normal: a replaced leader can be behind for a moment. If the catalog was restored from a backup, its version numbers
-// no longer mean what the zone, its predictor and its nodes assume. Only a restart repairs that.
+// no longer mean what the zone, its predictor and its nodes assume. A restart repairs that, and at a joined site also
+// catalog.FinishRestore.
 func (c *Cache) detectRestore(latest uint64) {
 	const threshold = 3
 	if latest == 0 || latest >= c.since {
@@ -455,7 +461,7 @@ func (c *Cache) detectRestore(latest uint64) {
 	if c.behind.Add(1) >= threshold && !c.restored.Swap(true) {
 		c.diverged.Store(true)
 		c.deps.Log.Error("the coordinator's catalog is older than this scheduler's: "+
-			"if it was restored from a backup, restart all schedulers", "revision", latest, "seen", c.since)
+			"if it was restored from a backup, rubato doctor names the next step", "revision", latest, "seen", c.since)
 	}
 }
 
