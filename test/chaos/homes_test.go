@@ -43,7 +43,8 @@ func (c *cluster) startSiblings() error {
 	}
 	hub := c.network + "100"
 	// The region gets one server, so that eight zones fit on a small host.
-	if err := c.init("h="+hub, "--host", c.network+"200", "--region", "eu:"+machines[0]); err != nil {
+	if err := c.init("h="+hub, "--host", c.network+"200", "--host", "rubato.example.com",
+		"--region", "eu:"+machines[0]); err != nil {
 		return err
 	}
 	if err := c.init("add", "--region", "eu:"+strings.Join(machines[1:], ",")); err != nil {
@@ -71,6 +72,7 @@ func startHAProxy(t *testing.T, c *cluster) *client.Client {
 		return string(b)
 	}
 	head, rest, _ := strings.Cut(read("../../deploy/haproxy/haproxy.cfg"), "  server eu1 ")
+	head = head[strings.Index(head, "\ndefaults"):] // the global section needs the user of HAProxy's package
 	server, _, _ := strings.Cut("  server eu1 "+rest, "\n")
 	listen := rest[strings.Index(rest, "listen eu1"):strings.Index(rest, "listen eu2")]
 	var servers, listens strings.Builder

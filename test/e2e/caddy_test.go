@@ -60,6 +60,12 @@ func TestCompatCaddyGuide(t *testing.T) {
 	g.want("curl --interface 127.0.0.77 -H 'X-Forwarded-For: 192.0.2.1' -H 'X-Forwarded-Proto: ftp' "+
 		`-H 'X-Forwarded-Host: other' https://shop.example.org/ | tr -d '\\"'`, "X-Rubato-Remote-Addr:[127.0.0.77]",
 		"X-Forwarded-For:[127.0.0.77, 127.0.0.1]", "X-Forwarded-Proto:[https]", "X-Forwarded-Host:[shop.example.org]")
+	seen, failure := g.shell("curl -H 'CF-Connecting-IP: forged' -H 'cf-access-other: forged' -H 'X-Real-IP: forged' " +
+		"-H 'True-Client-IP: forged' -H 'CF-Access-Token: {system.os}' https://shop.example.org/")
+	onlyToken := strings.Count(seen, "Cf-") == 1 && strings.Count(seen, "{system.os}") == 1
+	if failure != nil || strings.Contains(seen, "forged") || !onlyToken {
+		t.Errorf("want only the credential, unchanged: %s, %v", seen, failure)
+	}
 
 	v := visitor{addr: g.https, base: "https://shop.example.org", tls: g.trust()}
 	testWebSocket(t, v)
@@ -160,8 +166,9 @@ func (g *caddyGuide) startMachine() {
 	if out, err := g.command(progtest.Rubato(g.t), "init", "m1="+g.machine).CombinedOutput(); err != nil {
 		g.t.Fatalf("init: %v\n%s", err, out)
 	}
-	g.write("settings", g.files("yaml")[0])
-	g.want("cat settings >>rubato-cluster/m1/site.yaml; mkdir shop; cp " + webProgram(g.t) + " shop/server")
+	g.write("settings", strings.TrimPrefix(g.files("yaml")[0], "scheduler:\n"))
+	g.want("sed -i '/^scheduler:/r settings' rubato-cluster/m1/site.yaml")
+	g.want("mkdir shop; cp " + webProgram(g.t) + " shop/server")
 	g.start(progtest.Rubato(g.t), "site", "-c", "rubato-cluster/m1/site.yaml")
 	polltest.NoError(g.t, "serving", func() error {
 		_, err := g.shell("rubato nodes | grep m1")

@@ -25,10 +25,22 @@ locals {
   settings = merge(var.settings, var.untrusted_tenants ? {
     node = merge(try(var.settings.node, {}), { untrusted_tenants = true })
   } : null)
-  tokenless = { scheduler = merge(try(var.settings.scheduler, {}), {
-    gateway = merge({ tokens_file = "" }, try(var.settings.scheduler.gateway, {}))
+  tokenless = { gateway = merge({ tokens_file = "" }, try(var.settings.scheduler.gateway, {})) }
+  gvisor    = var.untrusted_tenants && try(var.settings.node.gvisor, "runsc") != ""
+
+  # What rubato init writes for the schedulers of a new cluster. A value in var.settings wins.
+  auto_async = { async = merge({ max_running = "auto" }, try(var.settings.scheduler.async, {})) }
+  home_zones = { zone = merge(try(var.settings.scheduler.zone, {}), {
+    scheduler = merge({ home_zones = true }, try(var.settings.scheduler.zone.scheduler, {}))
   }) }
-  gvisor = var.untrusted_tenants && try(var.settings.node.gvisor, "runsc") != ""
+  recommended = { for name, m in var.machines : name => var.recommended_settings && contains(m.roles, "scheduler") }
+  at_edge     = { for name, place in local.at : name => contains(local.edges, place) }
+  scheduler = { for name, m in var.machines : name => merge(
+    try(var.settings.scheduler, {}),
+    var.untrusted_tenants && local.at_edge[name] ? local.tokenless : null,
+    local.recommended[name] ? local.auto_async : null,
+    local.recommended[name] && !local.at_edge[name] && var.zones[m.zone].tier == "core" ? local.home_zones : null,
+  ) }
 
   sites = {
     for name, m in var.machines : name => merge({
@@ -40,7 +52,7 @@ locals {
       region  = var.zones[m.zone].region
       roles   = sort(m.roles)
       }, local.settings, local.links[name],
-    var.untrusted_tenants && contains(local.edges, local.at[name]) ? local.tokenless : null)
+    length(local.scheduler[name]) > 0 ? { scheduler = local.scheduler[name] } : null)
   }
 
   # A node of a pool has the host name of its machine.
@@ -70,6 +82,8 @@ locals {
     schedulers = [for name, m in members : local.hosts[name] if m.server || contains(m.roles, "scheduler")]
     callers    = var.callers
     monitoring = var.monitoring
+    # A gateway has one port for calls and metrics, and AWS rejects two equal rules.
+    only_monitoring = [for network in var.monitoring : network if !contains(var.callers, network)]
   } }
 
   own = try(var.settings.ports, {})
@@ -89,7 +103,7 @@ locals {
     coordinators        = { role = "server", port = local.port.raft, from = "servers" }
     coordinator-metrics = { role = "server", port = local.port.coordinator_http, from = "monitoring" }
     gateway             = { role = "scheduler", port = local.port.gateway, from = "callers" }
-    gateway-metrics     = { role = "scheduler", port = local.port.gateway, from = "monitoring" }
+    gateway-metrics     = { role = "scheduler", port = local.port.gateway, from = "only_monitoring" }
     node-metrics        = { role = "node", port = local.port.node_http, from = "monitoring" }
   })
 }

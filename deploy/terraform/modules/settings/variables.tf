@@ -126,6 +126,12 @@ variable "settings" {
   default     = {}
 }
 
+variable "recommended_settings" {
+  description = "Give schedulers what rubato init writes for a new cluster: home_zones and max_running auto."
+  type        = bool
+  default     = false
+}
+
 variable "cluster_networks" {
   description = "Networks that contain all machines and pools. They replace single addresses for NATS, sites and peers."
   type        = list(string)

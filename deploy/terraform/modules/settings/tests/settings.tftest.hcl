@@ -237,3 +237,29 @@ run "pool_in_unknown_zone" {
   }
   expect_failures = [var.pools]
 }
+
+run "recommended_settings_and_a_shared_network" {
+  command = plan
+
+  variables {
+    recommended_settings = true
+    monitoring           = ["10.0.0.0/8", "10.3.0.1/32"]
+    settings             = { scheduler = { zone = { scheduler = { node_timeout = "5s" } } } }
+  }
+
+  assert {
+    condition = yamldecode(output.machines.b.site_yaml).scheduler == {
+      async = { max_running = "auto" }
+      zone  = { scheduler = { home_zones = true, node_timeout = "5s" } }
+    }
+    error_message = output.machines.b.site_yaml
+  }
+  assert {
+    condition     = !strcontains(output.machines.c.site_yaml, "home_zones")
+    error_message = output.machines.c.site_yaml
+  }
+  assert {
+    condition     = output.ports.gateway-metrics.networks == tolist(["10.3.0.1/32"])
+    error_message = jsonencode(output.ports)
+  }
+}
