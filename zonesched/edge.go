@@ -51,7 +51,7 @@ func (pe *peers) avoidsStart(now time.Time, c *call, k *policy.Candidate, q *quo
 	for _, g := range pe.byName {
 		r := c.fn.remoteIn(g.from)
 		ratio := pe.zoneRatio(now, c, g)
-		usable := ratio < 1 && g.load <= maxRemoteLoad && !pe.leavesRegion(g) && pe.granted(now, c, g)
+		usable := ratio < 1 && pe.eligible(now, c, g, forSpeed)
 		if !usable || r.failing(c.fn) || pe.awaitsFirstResult(r) {
 			continue
 		}

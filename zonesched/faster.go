@@ -112,18 +112,12 @@ func (pe *peers) usedForSpeed(now time.Time, c *call, g *grantIn) {
 	c.fn.addRemote(g.from).probes, pe.longCallAt = 0, now
 }
 
-// leavesRegion reports whether a zone is outside this one's region. No call goes there for speed: one that can start
-// here must not fail with another region.
-func (pe *peers) leavesRegion(g *grantIn) bool {
-	return pe.cfg.place().IsRegion() && !pe.isHere(g)
-}
-
 // fasterZones yields the zones that the call's function has measured as faster, and at the edge those that others have.
 func (pe *peers) fasterZones(now time.Time, c *call) iter.Seq[*grantIn] {
 	return func(yield func(*grantIn) bool) {
 		for i := range c.fn.remotes.zones {
 			r := &c.fn.remotes.zones[i]
-			if r.ratio(now) < 1 && !pe.leavesRegion(pe.grants[r.zone]) && !yield(pe.grants[r.zone]) {
+			if r.ratio(now) < 1 && !yield(pe.grants[r.zone]) {
 				return
 			}
 		}
@@ -131,7 +125,7 @@ func (pe *peers) fasterZones(now time.Time, c *call) iter.Seq[*grantIn] {
 			return
 		}
 		for _, g := range pe.byName {
-			if pe.zoneRatio(now, c, g) < 1 && c.fn.remoteIn(g.from).ratio(now) == 1 && !pe.leavesRegion(g) && !yield(g) {
+			if pe.zoneRatio(now, c, g) < 1 && c.fn.remoteIn(g.from).ratio(now) == 1 && !yield(g) {
 				return
 			}
 		}
@@ -144,7 +138,7 @@ func (pe *peers) fastest(now time.Time, c *call, k *policy.Candidate, hereMs flo
 	var p forecast
 	found := false
 	for g := range pe.fasterZones(now, c) {
-		if g.link.RTTMs(now) >= hereMs || g.load > maxRemoteLoad || !pe.granted(now, c, g) {
+		if g.link.RTTMs(now) >= hereMs || !pe.eligible(now, c, g, forSpeed) {
 			continue
 		}
 		if !p.known {
@@ -226,7 +220,7 @@ func (pe *peers) dueForProbe(now time.Time, c *call, hereMs float64) (due *grant
 			at = r.sentAt.Add(min(minProbeInterval<<min(r.probes/2, 8), maxProbeInterval))
 		}
 		if !now.Before(at) && (due == nil || at.Before(dueAt)) && hereMs >= probeLinks*g.link.RTTMs(now) &&
-			g.load <= maxRemoteLoad && !pe.leavesRegion(g) && pe.granted(now, c, g) {
+			pe.eligible(now, c, g, forSpeed) {
 			due, dueAt = g, at
 		}
 	}

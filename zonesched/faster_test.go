@@ -145,6 +145,17 @@ func TestAKeyMovesAsAWhole(t *testing.T) {
 	}
 }
 
+func TestAKeyThatCanStartStaysInItsRegion(t *testing.T) {
+	for role, leaves := range map[api.SiteRole]bool{"": true, api.SiteRegion: false} {
+		w := learned(t) // a region learns the same from its overflow
+		w.z.cfg.Site, w.z.cfg.SiteRole = "eu", role
+		d := w.call(600, func(inv *api.Invocation) { inv.Affinity = "new" })
+		if (d.Forward.Zone != "") != leaves {
+			t.Errorf("role %q: %s", role, d.Explain())
+		}
+	}
+}
+
 func TestOnlyProbesGoToAZoneThatIsNotFaster(t *testing.T) {
 	for name, change := range map[string]func(*twoZones){
 		"equal":       func(w *twoZones) { w.there = 1 },

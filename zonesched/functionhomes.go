@@ -202,7 +202,7 @@ func (pe *peers) whyUnsuitable(now time.Time, c *call, home *grantIn) string {
 	switch {
 	case !home.canRun(c.fn):
 		return record.StayedForbidden
-	case home.load > maxRemoteLoad || !pe.granted(now, c, home):
+	case !pe.eligible(now, c, home, forHome):
 		return record.StayedFull
 	}
 	trip := pe.traffic(now, c, home)

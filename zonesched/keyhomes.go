@@ -31,7 +31,11 @@ func (z *Zone) forwardKey(now time.Time, c *call, k *policy.Candidate, startsNow
 	pe := &z.peers
 	h, known := pe.homes.byKey[c.affinity]
 	p := z.pricer.forecast(now, c)
-	q, found := pe.otherSide(now, c, h.zone, &p)
+	why := forCapacity
+	if startsNow {
+		why = forKey
+	}
+	q, found := pe.otherSide(now, c, h.zone, &p, why)
 	if !found {
 		return Action{}, false // while its home cannot be reached, a key runs here
 	}
@@ -47,16 +51,16 @@ func (z *Zone) forwardKey(now time.Time, c *call, k *policy.Candidate, startsNow
 		if k.LacksKey && !isNew { // it has been displaced, and would be again
 			gainMs += c.key.savesMs
 		}
-		forSpeed := z.mayForwardForSpeed(c) && p.reliable && q.to.load <= maxRemoteLoad
+		mayLeave := z.mayForwardForSpeed(c) && p.reliable && q.to.load <= maxRemoteLoad
 		leastMs := policy.Threshold(p.runMs)
-		if startsNow && !forSpeed {
+		if startsNow && !mayLeave {
 			gainMs = min(gainMs, 0)
 		}
 		h.add(c, gainMs-leastMs)
 		switch {
 		case h.regretMs > moveMs || isNew && h.regretMs > 0:
 			h, reason = home{zone: q.to}, record.ForwardMove
-		case !startsNow || !forSpeed:
+		case !startsNow || !mayLeave:
 		case gainMs <= leastMs && q.retriesLink(now, c, gainMs, leastMs):
 			h, reason = onProbation(&q, moveMs), record.ForwardLinkProbe
 		case gainMs <= leastMs && pe.probe(now, c, k, k.LinkMs+p.runMs, &q):
@@ -90,9 +94,9 @@ func onProbation(q *quote, moveMs float64) home {
 }
 
 // otherSide quotes the zone that is compared with this one: the key's home, or else the best one that it could move to.
-func (pe *peers) otherSide(now time.Time, c *call, home *grantIn, p *forecast) (best quote, found bool) {
-	consider := func(g *grantIn) {
-		if g == nil || !pe.granted(now, c, g) {
+func (pe *peers) otherSide(now time.Time, c *call, home *grantIn, p *forecast, why purpose) (best quote, found bool) {
+	consider := func(g *grantIn, why purpose) {
+		if g == nil || !pe.eligible(now, c, g, why) {
 			return
 		}
 		if q := pe.quote(now, c, g, p); !found || q.costMs() < best.costMs() {
@@ -100,11 +104,11 @@ func (pe *peers) otherSide(now time.Time, c *call, home *grantIn, p *forecast) (
 		}
 	}
 	if home != nil {
-		consider(home)
+		consider(home, why)
 	} else {
-		consider(pe.grant(now, now, c))
+		consider(pe.grant(now, now, c), why)
 		for g := range pe.fasterZones(now, c) {
-			consider(g)
+			consider(g, forKey)
 		}
 	}
 	if found {

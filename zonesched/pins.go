@@ -75,7 +75,7 @@ func (pe *peers) elsewhere(now time.Time, c *call) *grantIn {
 		}
 		var full pair
 		for _, g := range pe.byName {
-			if c.fn.needsNoGrant() && asOf.Before(g.forAll) && pe.mayGo(c, g) {
+			if pe.eligible(asOf, c, g, forPin) {
 				full.draw(pe.rng, g)
 			}
 		}
