@@ -186,6 +186,8 @@ type SourceStatus struct {
 	// LastLoss describes the latest known loss of messages at the broker, and LastLossMs is when it was noticed.
 	LastLoss   string `json:"last_loss,omitempty"`
 	LastLossMs int64  `json:"last_loss_ms,omitempty"`
+	// LastCertainLossMs is LastLossMs without the losses that are only possible.
+	LastCertainLossMs int64 `json:"last_certain_loss_ms,omitempty"`
 	// RetryFor is the setting as the zone has it.
 	RetryFor string `json:"retry_for,omitempty"`
 	// SpoolBytes is the size of an MQTT source's spooled messages. With SpoolFull, the broker has to queue further ones,

@@ -96,8 +96,18 @@ groups:
             its MQTT broker will drop messages.
 
       - alert: SourceLostMessages
-        expr: max by (zone, tenant, source) (rubato_source_last_loss_timestamp_seconds > 0) > time() - 3600
+        expr: max by (zone, tenant, source) (rubato_source_last_certain_loss_timestamp_seconds > 0) > time() - 3600
         labels: {severity: critical}
+        annotations:
+          summary: >-
+            The broker of source {{ $labels.tenant }}/{{ $labels.source }} in zone {{ $labels.zone }}
+            has lost messages.
+
+      - alert: SourceMayHaveLostMessages
+        expr: >-
+          max by (zone, tenant, source) (rubato_source_last_loss_timestamp_seconds > 0) > time() - 3600
+          unless max by (zone, tenant, source) (rubato_source_last_certain_loss_timestamp_seconds > 0) > time() - 3600
+        labels: {severity: warning}
         annotations:
           summary: >-
             The broker of source {{ $labels.tenant }}/{{ $labels.source }} in zone {{ $labels.zone }}

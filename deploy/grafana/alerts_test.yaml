@@ -136,12 +136,20 @@ tests:
     input_series:
       - {series: 'rubato_source_last_loss_timestamp_seconds{zone="z", tenant="t", source="a"}', values: "_ 50x70"}
       - {series: 'rubato_source_last_loss_timestamp_seconds{zone="z", tenant="t", source="b"}', values: "0x70"}
+      - {series: 'rubato_source_last_loss_timestamp_seconds{zone="z", tenant="t", source="c"}', values: "_ 50x70"}
+      - series: 'rubato_source_last_certain_loss_timestamp_seconds{zone="z", tenant="t", source="a"}'
+        values: "_ 50x70"
     alert_rule_test:
+      - eval_time: 2m
+        alertname: SourceMayHaveLostMessages
+        exp_alerts:
+          - exp_labels: {zone: z, tenant: t, source: c, severity: warning}
+            exp_annotations: {summary: The broker of source t/c in zone z may have lost messages.}
       - eval_time: 2m
         alertname: SourceLostMessages
         exp_alerts:
           - exp_labels: {zone: z, tenant: t, source: a, severity: critical}
-            exp_annotations: {summary: The broker of source t/a in zone z may have lost messages.}
+            exp_annotations: {summary: The broker of source t/a in zone z has lost messages.}
       - {eval_time: 65m, alertname: SourceLostMessages}
 
   # Shop a is healthy. The old figures of the offline shop b raise no further alert.

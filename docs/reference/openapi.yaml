@@ -3596,6 +3596,7 @@ components:
         last_error_ms: {type: integer, format: int64, description: Its Unix time.}
         last_loss: {type: string, description: The latest known loss of messages at the broker.}
         last_loss_ms: {type: integer, format: int64, description: When it was noticed.}
+        last_certain_loss_ms: {type: integer, format: int64, description: When a certain loss was last noticed.}
         retry_for: {type: string, description: The setting as the zone has it.}
         spool_bytes: {type: integer, format: int64, description: The size of the spooled MQTT messages.}
         spool_full: {type: boolean, description: 'The broker has to queue further messages, and may drop them.'}

@@ -109,16 +109,24 @@ type Subscription struct {
 	Stored bool
 	// Subscribed is when this scheduler last opened these Topics, or zero. Since then the broker must have a position.
 	Subscribed time.Time
-	// OnLoss gets the texts of ReportLoss. It does not block, and may be nil.
-	OnLoss func(text string)
+	// OnLoss gets the texts of ReportLoss and ReportCertainLoss. It does not block, and may be nil.
+	OnLoss func(text string, certain bool)
 }
 
 // ReportLoss tells the operator and the tenant that the broker no longer has messages that may not have been delivered.
 func (s *Subscription) ReportLoss(format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
-	s.Log.Warn("a source may have lost messages", "cause", text)
+	s.report(fmt.Sprintf(format, args...), false)
+}
+
+// ReportCertainLoss is ReportLoss for messages that are known to be the source's, and unread.
+func (s *Subscription) ReportCertainLoss(format string, args ...any) {
+	s.report(fmt.Sprintf(format, args...), true)
+}
+
+func (s *Subscription) report(text string, certain bool) {
+	s.Log.Warn("a source may have lost messages", "cause", text, "certain", certain)
 	if s.OnLoss != nil {
-		s.OnLoss(text)
+		s.OnLoss(text, certain)
 	}
 }
 

@@ -49,6 +49,8 @@ func (m metrics) source(s *api.SourceStatus) {
 	m.gauge("rubato_source_failing_keys", "Keys that wait for the retry of a message.", float64(s.FailingKeys))
 	m.gauge("rubato_source_last_loss_timestamp_seconds", "When a loss of messages at the broker was noticed, or 0.",
 		float64(s.LastLossMs)/1000)
+	m.gauge("rubato_source_last_certain_loss_timestamp_seconds", "When a certain loss of messages was noticed, or 0.",
+		float64(s.LastCertainLossMs)/1000)
 	m.gauge("rubato_source_spool_bytes", "Size of the spooled MQTT messages.", float64(s.SpoolBytes))
 	m.flag("rubato_source_spool_full", "1 while the MQTT broker has to queue or drop further messages.", s.SpoolFull)
 }

@@ -122,7 +122,7 @@ func (c *consumer) enqueue(id partitionID, f *kgo.FetchPartition) {
 // skipDeletedLocked follows the client, which continues at the oldest record if the next one has been deleted.
 func (c *consumer) skipDeletedLocked(p *partition, logStart int64) {
 	if logStart > p.read {
-		c.sub.ReportLoss("Kafka has deleted unread records of topic %q, partition %d, offsets %d to %d: raise its "+
+		c.sub.ReportCertainLoss("Kafka has deleted unread records of topic %q, partition %d, offsets %d to %d: raise its "+
 			"retention", p.id.Topic, p.id.Index, p.read, logStart-1)
 		p.read = logStart
 	}

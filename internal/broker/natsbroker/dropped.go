@@ -10,8 +10,8 @@ import (
 
 // dropDetector notices that a stream has removed messages before the consumer has read them. The server skips them
 // silently. If the consumer reads all subjects, a gap in the sequences proves a loss. With a filter, gaps are normal,
-// and nobody knows the subjects of removed messages. Then a loss is only likely, if the start of the stream has
-// overtaken a consumer that had a backlog.
+// and nobody knows the subjects of removed messages. Then a loss is only possible, if the start of the stream has
+// overtaken a consumer that had a backlog, or that nobody was watching.
 type dropDetector struct {
 	stream *stream
 	// passed is the sequence up to which nothing can be lost any more.
@@ -28,6 +28,7 @@ func newDropDetector(st *stream, consumer *jetstream.ConsumerInfo) *dropDetector
 	d.unfiltered = slices.Contains(topics, ">") || (ownSubjects && !slices.ContainsFunc(cfg.Subjects, unread))
 	if len(st.own) > 0 && d.keepsAcknowledged() {
 		d.passed = max(consumer.Config.OptStartSeq, 1) - 1
+		d.behind = true // a backlog may have come and expired since the last consumer was closed
 	}
 	d.observe(&st.info.State, consumer.NumPending > 0)
 	return d
@@ -61,12 +62,12 @@ func (d *dropDetector) skipTo(next uint64) {
 	if next <= d.passed+1 {
 		return
 	}
-	verb := "may have lost"
+	verb, report := "may have lost", d.stream.sub.ReportLoss
 	if d.unfiltered {
-		verb = "has lost"
+		verb, report = "has lost", d.stream.sub.ReportCertainLoss
 	}
 	d.reports.Do(func() {
-		d.stream.sub.ReportLoss("the source %s messages, since stream %q removed sequences %d to %d before they were "+
+		report("the source %s messages, since stream %q removed sequences %d to %d before they were "+
 			"read: raise its limits", verb, d.stream.info.Config.Name, d.passed+1, next-1)
 	})
 	d.passed = next - 1

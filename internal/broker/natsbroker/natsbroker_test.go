@@ -3,6 +3,7 @@ package natsbroker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"reflect"
@@ -260,7 +261,7 @@ func TestStartsAgainAfterDeletions(t *testing.T) {
 	c := brokertest.Open(t, driver, f.sub)
 	brokertest.CommitAfter(t, c, &brokertest.Expect(t, c, "a", "b")[1])
 	var losses []string
-	f.sub.Subscribed, f.sub.OnLoss = time.Now(), func(text string) { losses = append(losses, text) }
+	f.sub.Subscribed, f.sub.OnLoss = time.Now(), func(text string, _ bool) { losses = append(losses, text) }
 	if err := f.stream.DeleteConsumer(t.Context(), f.consumers()[0]); err != nil {
 		t.Fatal(err)
 	}
@@ -446,14 +447,17 @@ func TestAddedTopicStartsAtTheEnd(t *testing.T) {
 func TestMessagesThatLimitsDropAreReported(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ topic, publishTo, want string }{
-		{"s.>", "s.a", "has lost"}, {"s.a", "s.a", "may have lost"}, {"s.a", "s.other", ""},
+		{"s.>", "s.a", "true: the source has lost"},
+		{"s.a", "s.a", "false: the source may have lost"},
+		{"s.a", "s.other", "false: the source may have lost"}, // nobody knows the subjects of removed messages
 	} {
 		f, reported := setUp(t, jetstream.StreamConfig{MaxMsgs: 3}), ""
-		f.sub.Topics, f.sub.OnLoss = []string{c.topic}, func(text string) { reported += text }
+		f.sub.Topics = []string{c.topic}
+		f.sub.OnLoss = func(text string, certain bool) { reported += fmt.Sprintf("%t: %s", certain, text) }
 		brokertest.Open(t, driver, f.sub).Close()
 		f.publishTo(c.publishTo, numbers(10)...)
 		brokertest.Open(t, driver, f.sub).Close()
-		if !strings.Contains(reported, c.want) || strings.Contains(reported, "1 to 7") != (c.want != "") {
+		if !strings.Contains(reported, c.want) || !strings.Contains(reported, "1 to 7") {
 			t.Errorf("%+v: %q", c, reported)
 		}
 	}

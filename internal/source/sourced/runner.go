@@ -37,8 +37,9 @@ type runner struct {
 	log              *slog.Logger
 	changed          chan struct{} // has a value after wanted has changed
 	// The topics and the time of the last subscription. Only run uses them.
-	subscribed subscribed
-	lastLoss   atomic.Pointer[loss]
+	subscribed    subscribed
+	lastLoss      atomic.Pointer[loss]
+	certainLossMs atomic.Int64
 
 	mu       sync.Mutex
 	wanted   definition

@@ -83,7 +83,13 @@ type loss struct {
 }
 
 // lost is broker.Subscription.OnLoss. It takes no lock, since drivers call it with theirs.
-func (r *runner) lost(text string) { r.lastLoss.Store(&loss{describe(errors.New(text)), time.Now()}) }
+func (r *runner) lost(text string, certain bool) {
+	now := time.Now()
+	if certain {
+		r.certainLossMs.Store(now.UnixMilli())
+	}
+	r.lastLoss.Store(&loss{describe(errors.New(text)), now})
+}
 
 // sample updates the rate, and logs when a problem begins or ends. It returns an error if c must be replaced.
 func (r *runner) sample(c *consumer) error {
@@ -139,6 +145,7 @@ func (r *runner) status() api.SourceStatus {
 	s.State, s.Problem = r.diagnoseLocked(&core, &state)
 	if l := r.lastLoss.Load(); l != nil {
 		s.LastLoss, s.LastLossMs = l.text, l.at.UnixMilli()
+		s.LastCertainLossMs = r.certainLossMs.Load()
 		if s.Problem == "" && time.Since(l.at) < lossShownFor {
 			s.Problem = fmt.Sprintf("Messages may have been lost before %s: %s.", l.at.UTC().Format(time.RFC3339),
 				l.text)
