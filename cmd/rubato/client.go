@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/base/console"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/base/stall"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
@@ -122,13 +123,14 @@ func (g *globals) addFlags(c *cobra.Command) {
 	addOutput(c, &g.output)
 }
 
-// warnOnce returns a function that prints each warning once, however many requests of a command get it.
+// warnOnce returns a function that prints each warning once, however many requests of a command get it. What is
+// always so goes only to a terminal, since cron would mail it after each run.
 func warnOnce(stderr io.Writer) func(string) {
 	var printed sync.Map
 	return func(text string) {
 		_, repeated := printed.LoadOrStore(text, true)
-		if !repeated {
-			fmt.Fprintln(stderr, "warning:", withoutControls(text))
+		if !repeated && (console.IsTerminal(stderr) || !places.IsPermanentNote(text)) {
+			fmt.Fprintln(stderr, "warning:", console.OneLine(text))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/console"
 )
 
 func newRestart(g *globals) *cobra.Command {
@@ -69,7 +70,7 @@ func wholeFunction(cmd *cobra.Command, a []string) error {
 
 func showRollout(cmd *cobra.Command, g *globals, r *client.Rollout, effect string) error {
 	for _, warning := range r.Warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", console.OneLine(warning))
 	}
 	if g.output == "json" {
 		return writeJSON(cmd.OutOrStdout(), r)

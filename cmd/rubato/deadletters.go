@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -45,13 +44,13 @@ selects the place of that zone, also a site that only dials out.`,
 			err = show(cmd, g.output, letters, "ID\tFUNCTION\tFAILED\tATTEMPTS\tCODE\tREASON", func(row func(...any)) {
 				for i := range letters {
 					l := &letters[i]
-					reason := fmt.Sprintf("%.100s", withoutControls(l.Reason))
-					row(withoutControls(l.ID), letterTarget(l), failedAt(l), l.Attempts, withoutControls(string(l.Code)), reason)
+					reason := fmt.Sprintf("%.100s", console.OneLine(l.Reason))
+					row(console.OneLine(l.ID), letterTarget(l), failedAt(l), l.Attempts, console.OneLine(string(l.Code)), reason)
 				}
 			})
 			if err == nil && next != "" {
 				fmt.Fprintf(cmd.ErrOrStderr(),
-					"more dead letters exist: use --after %s to continue, or --limit 0 to list all\n", withoutControls(next))
+					"more dead letters exist: use --after %s to continue, or --limit 0 to list all\n", console.OneLine(next))
 			}
 			return err
 		}),
@@ -83,15 +82,10 @@ func listLetters(
 }
 
 func letterTarget(l *client.DeadLetter) string {
-	return withoutControls(strings.TrimSuffix(l.Function+":"+l.Qualifier, ":"))
+	return console.OneLine(strings.TrimSuffix(l.Function+":"+l.Qualifier, ":"))
 }
 
 func failedAt(l *client.DeadLetter) string { return time.UnixMilli(l.FailedMs).Format(time.DateTime) }
-
-// withoutControls replaces the control characters in a function's text, which a terminal would interpret.
-func withoutControls(s string) string {
-	return strings.Join(strings.FieldsFunc(s, unicode.IsControl), " ")
-}
 
 func newShowLetter(g *globals) *cobra.Command {
 	var zone string
@@ -120,7 +114,7 @@ func newShowLetter(g *globals) *cobra.Command {
 				{"payload", console.Size(l.PayloadBytes) + " (--payload prints it)"},
 			} {
 				if field[1] != "" {
-					fmt.Fprintf(&text, "%-9s %s\n", field[0], withoutControls(field[1]))
+					fmt.Fprintf(&text, "%-9s %s\n", field[0], console.OneLine(field[1]))
 				}
 			}
 			return showText(cmd, g.output, l, text.String())
@@ -200,7 +194,7 @@ func forLetters(
 		}
 		return show(cmd, g.output, done, heading, func(row func(...any)) {
 			for _, o := range done {
-				row(withoutControls(o.ID), withoutControls(o.Call))
+				row(console.OneLine(o.ID), console.OneLine(o.Call))
 			}
 		})
 	})

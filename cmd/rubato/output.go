@@ -17,6 +17,9 @@ type rowsFunc = func(row func(cells ...any))
 
 func oneRow(cells ...any) rowsFunc { return func(row func(...any)) { row(cells...) } }
 
+// withoutLineBreaks keeps a cell's text from forging a row.
+var withoutLineBreaks = strings.NewReplacer("\n", " ", "\r", " ")
+
 // table prints rows under a heading, one line for each row. If a terminal is too narrow for all columns, it prints the
 // remaining columns as further tables below.
 func table(w io.Writer, heading string, rows rowsFunc) error {
@@ -24,7 +27,7 @@ func table(w io.Writer, heading string, rows rowsFunc) error {
 	rows(func(cells ...any) {
 		r := make([]string, len(t[0]))
 		for i := range min(len(cells), len(r)) {
-			r[i] = fmt.Sprint(cells[i])
+			r[i] = withoutLineBreaks.Replace(fmt.Sprint(cells[i]))
 		}
 		t = append(t, r)
 	})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/base/cron"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 )
@@ -116,7 +117,7 @@ A paused schedule stays paused when it is replaced.`,
 // showChanged prints the response to a change of a schedule, with its warnings.
 func showChanged(cmd *cobra.Command, output string, s *client.Schedule, text string) error {
 	for _, w := range s.Warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", console.OneLine(w))
 	}
 	return showText(cmd, output, s, text)
 }
@@ -194,7 +195,7 @@ func showSchedules(cmd *cobra.Command, output string, v any, all ...client.Sched
 		}
 	})
 	for _, note := range notes {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", note)
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", console.OneLine(note))
 	}
 	return err
 }

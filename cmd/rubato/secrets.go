@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
@@ -64,7 +65,7 @@ with the old value. Warnings name the zones that cannot use the secret or have n
 					return err
 				}
 				for _, w := range s.Warnings {
-					fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+					fmt.Fprintln(cmd.ErrOrStderr(), "warning:", console.OneLine(w))
 				}
 				return show(cmd, g.output, s, secretsHeading, oneRow(secretRow(&s)...))
 			})

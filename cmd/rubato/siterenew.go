@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
@@ -88,7 +89,7 @@ func (r *renewer) run(sites []string, confirmed bool) error {
 		for _, machine := range r.cluster.Plan.MachinesAt(site) {
 			outcome := "renewed"
 			if err := r.renew(machine); err != nil {
-				outcome = "not renewed: " + withoutControls(err.Error())
+				outcome = "not renewed: " + console.OneLine(err.Error())
 				failed = append(failed, site)
 			}
 			fmt.Fprintf(r.cmd.OutOrStdout(), "[%d/%d] %s/%s: %s\n", i+1, len(sites), site, machine, outcome)

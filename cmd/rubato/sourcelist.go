@@ -118,11 +118,11 @@ func lastError(z *api.SourceStatus) string {
 		return "-"
 	}
 	age := max(time.Since(time.UnixMilli(z.LastErrorMs)), 0)
-	return fmt.Sprintf("%v ago: %s", age.Round(time.Second), withoutControls(z.LastError))
+	return fmt.Sprintf("%v ago: %s", age.Round(time.Second), console.OneLine(z.LastError))
 }
 
 func shortCell(text string) string {
-	if text = withoutControls(text); utf8.RuneCountInString(text) > maxCellRunes {
+	if text = console.OneLine(text); utf8.RuneCountInString(text) > maxCellRunes {
 		return fmt.Sprintf("%.*s...", maxCellRunes-len("..."), text)
 	}
 	return text
@@ -150,7 +150,7 @@ func printProblems(w io.Writer, s *client.Source, limit int) {
 			where = ""
 		}
 		if n++; n <= limit {
-			fmt.Fprintf(w, "warning: source %s%s: %s\n", s.Name, where, withoutControls(z.Problem))
+			fmt.Fprintf(w, "warning: source %s%s: %s\n", s.Name, where, console.OneLine(z.Problem))
 		}
 	}
 	if n > limit {
@@ -188,7 +188,7 @@ func printSource(w io.Writer, s *client.Source) error {
 	fmt.Fprintf(w, "Source %s calls %s with the messages of broker %s in %s.\n\n",
 		s.Name, s.Function, s.Broker, sourcePlace(s))
 	for _, topic := range s.Topics {
-		fmt.Fprintln(w, "Topic:", withoutControls(topic))
+		fmt.Fprintln(w, "Topic:", console.OneLine(topic))
 	}
 	fmt.Fprintf(w, "Order: %s\nStart: %s\nBatch size: %d\nRetry for: %s\n",
 		cmp.Or(s.Order, api.OrderKey), cmp.Or(s.Start, api.StartLatest), s.Batch(),
@@ -255,7 +255,7 @@ func newSourceBrokers(g *globals) *cobra.Command {
 					if b.NeedsSecret {
 						needs = "yes"
 					}
-					row(b.Name, b.Zone, b.Kind, cmp.Or(withoutControls(strings.Join(b.TopicPrefixes, " ")), "-"), needs)
+					row(b.Name, b.Zone, b.Kind, cmp.Or(console.OneLine(strings.Join(b.TopicPrefixes, " ")), "-"), needs)
 				}
 			})
 			if len(all) == 0 {

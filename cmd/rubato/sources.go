@@ -11,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/broker"
 )
 
@@ -147,7 +148,7 @@ func (g *globals) brokerNames(cmd *cobra.Command, _ []string, _ string) ([]strin
 // showChangedSource prints the response to a change of a source, with its warnings.
 func showChangedSource(cmd *cobra.Command, output string, s *client.Source, text string) error {
 	for _, w := range s.Warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", withoutControls(w))
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", console.OneLine(w))
 	}
 	return showText(cmd, output, s, text)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/console"
 )
 
 func newTenant(g *globals) *cobra.Command {
@@ -174,7 +175,7 @@ func tenantRow(t *client.Tenant) []any {
 
 func (g *globals) showTenant(cmd *cobra.Command, t *client.Tenant) error {
 	for _, w := range t.Warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", console.OneLine(w))
 	}
 	return show(cmd, g.output, t, tenantHeading, oneRow(tenantRow(t)...))
 }

@@ -94,8 +94,12 @@ func TestTerminalShowsControlCharacters(t *testing.T) {
 			}
 			var pipe strings.Builder
 			run(t.Context(), args, func(string) string { return "" }, strings.NewReader(""), &pipe, &pipe)
-			if !strings.Contains(pipe.String(), sent) {
-				t.Errorf("the pipe got %q, want %q in it", &pipe, sent)
+			want := sent
+			if c.line == "functions" { // a row of a table is one line
+				want = strings.ReplaceAll(sent, "\n", " ")
+			}
+			if !strings.Contains(pipe.String(), want) {
+				t.Errorf("the pipe got %q, want %q in it", &pipe, want)
 			}
 		})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/console"
 	gw "github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
@@ -102,7 +103,7 @@ func (g *globals) createToken(ctx context.Context, cmd *cobra.Command, c *client
 
 func printWarnings(cmd *cobra.Command, warnings []string) {
 	for _, w := range warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", console.OneLine(w))
 	}
 }
 

@@ -78,8 +78,8 @@ func (g *Gateway) addWarnings(w http.ResponseWriter, r *http.Request, c Caller, 
 	case route.Scope == Change:
 		warnings = g.warnOfOfflineZones(r.Context(), c.Tenant)
 	case ofCluster && g.Deps.Place.Confined():
-		warnings = []string{fmt.Sprintf("%v is a joined site, and shows only its own zones and tenants. A gateway of the "+
-			"hub or of a region shows all", g.Deps.Place)}
+		warnings = []string{fmt.Sprintf("%v is a joined site, and shows only its own zones and tenants. %s",
+			g.Deps.Place, places.NoteOwnZones)}
 	}
 	if warner, ok := result.(Warner); ok {
 		warnings = append(warnings, warner.Warnings(r.Context())...)
@@ -110,8 +110,8 @@ func (g *Gateway) listObjects(w http.ResponseWriter, r *http.Request, c Caller) 
 	firstPage := q.Get("after") == ""
 	forApply := strings.HasPrefix(q.Get("prefix"), objectstore.ApplyDir) // the command asks the other places itself
 	if wantsWarnings(r) && firstPage && !forApply && g.hasOtherPlaces(r.Context()) {
-		w.Header().Add(api.WarningHeader, fmt.Sprintf("this lists only the objects of %v. Each place has its own: use "+
-			"one of its gateways", g.Deps.Place))
+		w.Header().Add(api.WarningHeader, fmt.Sprintf("this lists only the objects of %v. %s",
+			g.Deps.Place, places.NoteOwnObjects))
 	}
 	return g.Objects.list(w, r, c)
 }

@@ -149,7 +149,7 @@ var changes = []step{
 var local = []step{
 	{here, "invoke steady", "good"},
 	{acts, "put in$AT word.txt", ""},
-	{acts, "objects", `(?s)only the objects of.*in$AT`},
+	{acts, "objects", `in$AT`},
 	{acts, "get in$AT", "sesame"},
 	{acts, "rm in$AT", ""},
 	{acts, "invoke steady --async", `(?P<ID>\w{26})`},

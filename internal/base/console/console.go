@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"unicode"
 	"unicode/utf8"
@@ -76,6 +77,11 @@ func escapeControls(b []byte, more bool) (text, rest []byte) {
 		b = b[n:]
 	}
 	return text, nil
+}
+
+// OneLine replaces the control characters in a text from elsewhere, so that it cannot forge lines of output.
+func OneLine(text string) string {
+	return strings.Join(strings.FieldsFunc(text, unicode.IsControl), " ")
 }
 
 // Terminal returns the terminal that w writes to, or nil if it is none. Write only the program's own text to it.

@@ -200,11 +200,18 @@ func (b *bundle) write(w *workspace, dir string) (made bundled, err error) {
 	return made, err
 }
 
+const metadataAdvice = `esbuild ignores emitDecoratorMetadata: add a "build" script that runs tsc, and `
+
 var decoratorMetadataRE = regexp.MustCompile(`(?m)^[^/\n]*"emitDecoratorMetadata"\s*:\s*true`)
 
 // ignored warns of what the project's own runner would do, and esbuild does not.
 func (b *bundle) ignored(w *workspace) (warnings []string) {
+	settings, _ := pack.ReadFile(filepath.Join(w.project, "tsconfig.json"), maxTextBytes) // it is optional
+	losesMetadata := isTypeScript(b.entry) && decoratorMetadataRE.Match(settings)
 	if !b.server {
+		if losesMetadata {
+			return []string{metadataAdvice + "name the compiled file with --handler"}
+		}
 		return nil
 	}
 	words := strings.Fields(b.node.Scripts["start"])
@@ -215,10 +222,8 @@ func (b *bundle) ignored(w *workspace) (warnings []string) {
 		warnings = append(warnings, "ignored in the start script: "+strings.Join(flags, " ")+
 			". Pass a file of variables with deploy's --env-file, and flags of Node.js with --env NODE_OPTIONS=FLAGS")
 	}
-	settings, _ := pack.ReadFile(filepath.Join(w.project, "tsconfig.json"), maxTextBytes) // it is optional
-	if words[0] == "ts-node" && decoratorMetadataRE.Match(settings) {
-		warnings = append(warnings, `esbuild ignores emitDecoratorMetadata: add a "build" script that runs tsc, and `+
-			`a "start:prod" script that runs its output with node`)
+	if words[0] == "ts-node" && losesMetadata {
+		warnings = append(warnings, metadataAdvice+`a "start:prod" script that runs its output with node`)
 	}
 	return warnings
 }

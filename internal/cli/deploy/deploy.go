@@ -191,6 +191,6 @@ func (d *Deployer) printURL(f *client.Function) {
 
 func warn(w io.Writer, warnings ...string) {
 	for _, text := range warnings {
-		fmt.Fprintln(w, "warning:", text)
+		fmt.Fprintln(w, "warning:", strings.ReplaceAll(text, "\n", "\n  ")) // no further line may look like our own
 	}
 }

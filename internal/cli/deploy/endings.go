@@ -60,6 +60,7 @@ func (d *Deployer) LastRollout(ctx context.Context, function string) (e Ending, 
 	err = d.Step(ctx, func(ctx context.Context) error {
 		f, err := d.Client.FunctionZones(ctx, function)
 		if last := f.LastRollout; last != nil {
+			last.Detail = console.OneLine(last.Detail)
 			e = Ending{*last, function, f.Version, time.Duration(f.UnixMs-last.UnixMs) * time.Millisecond}
 		}
 		return err

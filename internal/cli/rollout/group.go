@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/console"
 )
 
 const requestTimeout = 30 * time.Second
@@ -105,7 +106,8 @@ func (g *Group) Poll(ctx context.Context) error {
 		return cmp.Or(a.Rollout.Wave-b.Rollout.Wave, cmp.Compare(b.Rollout.SinceMs, a.Rollout.SinceMs))
 	})
 	if r := last.Rollout; r.Wave != g.lead.Wave {
-		fmt.Fprintf(g.Progress, "wave %d of %d: %s\n", r.Wave, len(r.Plan.Waves), r.Plan.Waves[r.Wave-1].Name)
+		fmt.Fprintf(g.Progress, "wave %d of %d: %s\n", r.Wave, len(r.Plan.Waves),
+			console.OneLine(r.Plan.Waves[r.Wave-1].Name))
 	}
 	g.lead = *last.Rollout
 	g.age = time.Duration(last.UnixMs-g.lead.SinceMs) * time.Millisecond

@@ -159,6 +159,6 @@ func (a *accounts) write(ctx context.Context, c gateway.Caller, tenant string,
 		return nil, err
 	}
 	v := viewAccount(&stored)
-	v.Warnings = a.zones.unknownZones(ctx, v.Limits.Zones)
+	v.Warnings = a.zones.unknownZones(ctx, v.Limits.Zones, "", nil) // for an operator
 	return v, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/fanout"
+	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/internal/gateway"
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
@@ -79,7 +80,7 @@ func (p firstLetters) Warnings(ctx context.Context) (warnings []string) {
 	z := p.zones
 	onlyHere := fmt.Sprintf("these are only the dead letters of %v", z.place)
 	if !z.place.Trusted() {
-		return []string{onlyHere + ". A gateway of the hub or of a region also finds those of other places"}
+		return []string{onlyHere + ". " + places.NoteOwnLetters}
 	}
 	listing, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()

@@ -294,7 +294,8 @@ func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) 
 		check.abandon(ctx)
 		return out, err
 	}
-	out.Name, out.Warnings = f.Name, append(s.zones.unknownZones(ctx, f.Sites), s.zones.unproxied(ctx, placed)...)
+	unknown := s.zones.unknownZones(ctx, f.Sites, f.Tenant, s.limits.Of(f.Tenant).Zones)
+	out.Name, out.Warnings = f.Name, append(unknown, s.zones.unproxied(ctx, placed)...)
 	out.Warnings = append(out.Warnings, s.zones.raised(ctx, placed)...)
 	out.Warnings = append(out.Warnings, accessWarnings(f, s.finder.Published(f.ID()))...)
 	if skipped != "" {

@@ -200,5 +200,5 @@ func (s *schedules) chooseZone(ctx context.Context, f *api.Function, requested, 
 	if zone == old || api.IsZonePattern(zone) {
 		return zone, nil
 	}
-	return zone, s.zones.checkExists(ctx, f.Tenant, zone)
+	return zone, s.zones.checkExists(ctx, f.Tenant, zone, s.limits.Of(f.Tenant).Zones)
 }

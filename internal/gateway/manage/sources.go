@@ -123,7 +123,7 @@ func (s *sources) complete(ctx context.Context, r *api.Resource) (old *api.Event
 	if err := s.checkAllowed(r, allowed); err != nil || next.Zone == api.AllZones {
 		return nil, err
 	}
-	return nil, s.zones.checkExists(ctx, r.Tenant, next.Zone)
+	return nil, s.zones.checkExists(ctx, r.Tenant, next.Zone, s.limits.Of(r.Tenant).Zones)
 }
 
 // changed returns the response to a change of the source in the path, when its zones have the change.

@@ -161,6 +161,13 @@ func (d *sourceFixture) wantZones(name, want string) {
 
 var errNoLink = fmt.Errorf("%w: no link", api.ErrUnavailable)
 
+func TestUnknownZoneRevealsOnlyTheTenantsZones(t *testing.T) {
+	t.Parallel()
+	d := newSourceFixture(t)
+	d.setAccount("default", api.TenantActive, api.TenantLimits{Zones: []string{"test", "mars"}})
+	d.add("s", `, "zone": "mars"`, 400, `the zones are test"`)
+}
+
 func TestABadSourceIsNotStored(t *testing.T) {
 	t.Parallel()
 	d := newSourceFixture(t)

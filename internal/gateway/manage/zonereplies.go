@@ -31,14 +31,20 @@ func (z zones) expand(ctx context.Context, tenant, zone string, allowed []string
 	return z.of(ctx, tenant).Among(allowed)
 }
 
+// nameUsable lists the known zones that a tenant may use. The names of other zones can reveal other customers.
+func (z zones) nameUsable(known fanout.Zones, tenant string, allowed []string) string {
+	return cmp.Or(nameSome(z.admin.Hosting(known.Among(allowed).Names, tenant)), "not available to this tenant")
+}
+
 // checkExists rejects a zone that the coordinators do not list, or that cannot have the tenant.
-func (z zones) checkExists(ctx context.Context, tenant, zone string) error {
+func (z zones) checkExists(ctx context.Context, tenant, zone string, allowed []string) error {
 	if zone == z.own {
 		return nil
 	}
 	known := z.all(ctx)
 	if known.Err == nil && !slices.Contains(known.Names, zone) && !z.admin.IsJoined(zone) {
-		return fmt.Errorf("%w: there is no zone %.80q; the zones are %s", api.ErrInvalid, zone, nameSome(known.Names))
+		return fmt.Errorf("%w: there is no zone %.80q; the zones are %s", api.ErrInvalid, zone,
+			z.nameUsable(known, tenant, allowed))
 	}
 	return cmp.Or(known.Err, z.checkHosts(tenant, zone))
 }

@@ -155,8 +155,9 @@ func unplaceable(f *api.Function, largest int, reasons []string) error {
 }
 
 // unknownZones returns a warning for each of the names that the coordinators do not list. That is no error: a zone may
-// be added later, and the coordinators forget one that is silent for long.
-func (z zones) unknownZones(ctx context.Context, names []string) (warnings []string) {
+// be added later, and the coordinators forget one that is silent for long. The warning names only the zones that
+// the tenant may use, which are among allowed.
+func (z zones) unknownZones(ctx context.Context, names []string, tenant string, allowed []string) (warnings []string) {
 	if len(names) == 0 {
 		return nil
 	}
@@ -167,7 +168,7 @@ func (z zones) unknownZones(ctx context.Context, names []string) (warnings []str
 	for _, name := range names {
 		if len(known.Among([]string{name}).Names) == 0 {
 			warnings = append(warnings, fmt.Sprintf("there is no zone %s now; the zones are %s", name,
-				nameSome(known.Names)))
+				z.nameUsable(known, tenant, allowed)))
 		}
 	}
 	return warnings
