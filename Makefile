@@ -160,8 +160,14 @@ law: ## the checks of the code: layers, pure cores, direct imports
 fmt: ## fail on files that gofmt would change
 	@bad=$$(gofmt -l $$(git ls-files '*.go')); if [ -n "$$bad" ]; then echo "not gofmt'ed:"; echo "$$bad"; exit 1; fi
 
-vet: ## go vet
-	$(GO) vet -tags integration,compat ./...
+vet: ## go vet with every build tag, so that the tests of the long suites are compiled too
+	$(GO) vet ./...
+	$(GO) vet -tags integration,compat,ablation ./...
+	$(GO) vet -race $(call needing,race)
+	GOOS=wasip1 GOARCH=wasm $(GO) vet $(call needing,wasip1)
+
+# The directories with files that need a build tag. make cross covers the files for other systems.
+needing = $(sort $(dir $(addprefix ./,$(shell git grep -l '^//go:build $(1)$$' -- '*.go'))))
 
 TOOLS := $(CURDIR)/.cache/tools
 tools: $(TOOLS)/installed ## install the pinned linters into .cache/tools (needs micromamba and npm)

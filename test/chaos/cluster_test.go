@@ -263,7 +263,7 @@ func (c *cluster) startDaemons() error {
 				scheduler += "    home_zones: true\n"
 			}
 			if c.nodesLive {
-				scheduler += "    node_timeout: 15s\n"
+				scheduler += "    node_timeout: " + clustertest.NodeTimeout + "\n"
 			}
 			if name == "core" && c.release == "" { // a probe could fail with the first zone, and no call of this one may
 				scheduler += "    forward_for_speed: false\n"

@@ -20,6 +20,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
@@ -228,7 +229,7 @@ func (s *system) zone(zone, tier, name string) string {
 		hostNames = ""
 	}
 	if s.keepsLeaders {
-		ttl, timeout = "  ttl: 60s\n", "  leader_timeout: 60s\n"
+		ttl, timeout = "  ttl: "+clustertest.LeaseTTL+"\n", "  leader_timeout: "+clustertest.LeaderTimeout+"\n"
 	}
 	s.start(name, progtest.Program(s.t, "cmd/zone"),
 		fmt.Sprintf("nats:\n  urls: [%q]\netcd:\n  endpoints: [%q]\n%s"+

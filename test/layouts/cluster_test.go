@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
@@ -145,6 +146,7 @@ func (m *machine) launch(flags ...string) {
 	defer func() { must(m.t, log.Close()) }()
 	args := []string{"site", "-c", filepath.Join(m.dir, m.config()), "--slots", "8"}
 	m.process = exec.Command(m.program, append(args, flags...)...)
+	m.process.Env = append(os.Environ(), clustertest.SiteEnv()...)
 	m.process.Stderr = log
 	m.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(m.t, m.process.Start())
