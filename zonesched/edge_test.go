@@ -238,6 +238,15 @@ func TestComparingZonesAtTheEdgeAllocatesNothing(t *testing.T) {
 	}
 }
 
+func TestOneStallOfTheLinkDoesNotEndProbing(t *testing.T) {
+	w := newTwoZones(t, 0.2, atTheEdge)
+	w.redeploy(true, func(f *api.Function) { f.Version, f.Timeout = f.Version+1, time.Minute })
+	w.stallMs = 5000
+	if faster, probes := w.calls(20, 10_000); faster == 0 {
+		t.Errorf("no call has left for speed, after %d probes", probes)
+	}
+}
+
 func TestNoCallLeavesARegionForSpeed(t *testing.T) {
 	for role, leaves := range map[api.SiteRole]bool{"": true, api.SiteRegion: false} {
 		w := newTwoZones(t, 0.2, func(c *Config) { c.Site, c.SiteRole = "eu", role })

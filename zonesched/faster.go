@@ -200,7 +200,11 @@ func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float
 	if pe.proof(c, g).Fails {
 		budget = min(budget, probeBudget/2)
 	}
-	if !pe.comparable(c, &p) || !inTime || q.overBudget || p.runMs < probeLinks*q.linkMs || lossMs > budget*a.workMs {
+	// One stall can make the link look slow, and only calls correct that. So a zone whose first samples are promising is
+	// probed even then. The budget still pays for the slow link.
+	promising := q.atEdge && c.fn.remoteIn(g.from).promisedGainMs(p.runMs) > q.linkMs-g.link.HopeMs(q.traffic)
+	suits := promising || p.runMs >= probeLinks*q.linkMs
+	if !pe.comparable(c, &p) || !inTime || q.overBudget || !suits || lossMs > budget*a.workMs {
 		return false
 	}
 	a.workMs = 0

@@ -38,6 +38,7 @@ type twoZones struct {
 	*bed
 	here, there   float64 // real run time in proportion to the prediction
 	queueMs, load float64
+	stallMs       float64 // on the link, for the next forwarded call only
 	code          api.Code
 	price         *float64
 	spread        float64 // of ln run time
@@ -67,7 +68,8 @@ func (w *twoZones) call(predictedMs int64, change ...func(*api.Invocation)) reco
 	w.invoke(id, "f", append(change, func(inv *api.Invocation) { inv.PayBytes = predictedMs })...)
 	runMs := float64(predictedMs) * math.Exp(w.spread*w.rng.NormFloat64())
 	if find(w.acts, ActForward, id) != nil {
-		w.after(duration(40 + w.queueMs + runMs*w.there))
+		w.after(duration(40 + w.stallMs + w.queueMs + runMs*w.there))
+		w.stallMs = 0
 		w.step(&Event{Kind: EvForwardDone, ID: id, Response: &wire.Response{
 			ID: id, Code: w.code, Timing: wire.Timing{Zone: "core", RunMs: runMs * w.there, QueueMs: w.queueMs},
 		}})

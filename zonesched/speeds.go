@@ -88,6 +88,14 @@ func (r *remote) ratio(now time.Time) float64 {
 	return math.Exp(r.clearLnRatio())
 }
 
+// promisedGainMs is how much shorter a run would be there, by samples that are still too few for ratio. r may be nil.
+func (r *remote) promisedGainMs(runMs float64) float64 {
+	if r == nil || r.lnRatio.n == 0 || r.lnRatio.n >= minSpeedSamples {
+		return 0
+	}
+	return runMs * (1 - math.Exp(r.lnRatio.v))
+}
+
 // clearLnRatio is lnRatio if that exceeds leastLnRatio by two standard errors, and otherwise 0.
 func (r *remote) clearLnRatio() float64 {
 	if math.Abs(r.lnRatio.v) < leastLnRatio+2*math.Sqrt(r.squaredError()) {
