@@ -123,7 +123,7 @@ Its variant late runs the contenders one after another, and measures a fourth si
 			}
 		}
 	}
-	f.StringVar(&o.Binary, "binary", "", "rubato binary for the daemons of the scene many (default: this one)")
+	f.StringVar(&o.Binary, "binary", "", "rubato binary for the scenes many and late (default: this one)")
 	f.StringSliceVar(&o.Only, "only", nil,
 		"run only these scenes: "+strings.Join(bench.EdgeScenes(), ", ")+" (default: all but many and late)")
 	complete(cmd, "only", bench.EdgeScenes()...)

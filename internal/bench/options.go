@@ -49,11 +49,11 @@ func (o *EdgeOptions) Validate() error {
 	for _, s := range o.Only {
 		v.Require(slices.Contains(EdgeScenes(), s), "scene %.60q: want %s", s, strings.Join(EdgeScenes(), ", "))
 	}
-	many := slices.Contains(o.Only, ManyScene)
+	many := slices.ContainsFunc(o.Only, HasSmallSites)
 	for _, name := range o.Only {
 		v.Require(!HasSmallSites(name) || len(o.Only) == 1, "the scene %s has its own durations: run it alone", name)
 	}
-	v.Require(many || o.Binary == "", "only the scene %s can run another binary", ManyScene)
+	v.Require(many || o.Binary == "", "only the scenes %s and %s can run another binary", ManyScene, LateScene)
 	return v.Err()
 }
 
