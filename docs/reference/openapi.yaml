@@ -1047,7 +1047,7 @@ paths:
     put:
       operationId: putEagerForwarding
       tags: [Functions]
-      summary: Let edge zones forward calls for speed from the first calls on
+      summary: Let edge zones forward calls for speed from the second call on
       description: New functions have this setting. Those that were first deployed with 0.7.0 or earlier lack it.
       responses:
         '204': {description: The change is stored.}
@@ -3265,7 +3265,7 @@ components:
         restarts: {type: integer, format: int64, description: How often the function was restarted.}
         finish_abandoned: {type: boolean, description: A handler's call may continue after its caller gives up.}
         forward_first_calls: {type: boolean, description: A site's first call may go to a zone where it has worked.}
-        eager_forwarding: {type: boolean, description: Edge zones forward calls for speed from the first calls on.}
+        eager_forwarding: {type: boolean, description: Edge zones forward calls for speed from the second call on.}
     RemoteRecords:
       type: object
       properties:

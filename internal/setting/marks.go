@@ -23,7 +23,7 @@ var Marks = []*Setting{EagerForwarding, {
 // EagerForwarding is older than the table, and has its own fields in the replicated log.
 var EagerForwarding = &Setting{
 	Key: "eager-forwarding", Field: "EagerForwarding", Log: 8, Label: "Eager forwarding from edge zones",
-	Help: "let edge zones send calls to a faster zone from the first calls on; with false, they do so only for frequent " +
+	Help: "let edge zones send calls to a faster zone from the second call on; with false, they do so only for frequent " +
 		"calls" + markDefault,
 }
 
