@@ -26,8 +26,12 @@ class System(Base):
         flags = ["--s3=store"] if scene.name == "objects" else []
         flags += ["--web"] if setting == "app" else []
         self.command("deploy", "f", "cluster/code", f"--handler=entry.{setting}", "--memory=256", *flags)
-        self.command("prewarm", "f", "--count=6")  # the peers' six processes are also up beforehand
-        await asyncio.sleep(1)
+        await wait_until("the sandboxes", self.prewarm)
+
+    def prewarm(self):
+        """Reports whether each machine has two processes, like the peers'. One request takes half of the free slots."""
+        self.command("prewarm", "f", "--count=6")
+        return self.command("nodes").count("2 warm, 0 busy") == len(WORKERS)
 
     async def start_cluster(self):
         shutil.rmtree("cluster", ignore_errors=True)
