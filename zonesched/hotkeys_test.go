@@ -2,6 +2,7 @@ package zonesched
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
@@ -64,5 +65,22 @@ func TestBatchingServerGetsItsConcurrency(t *testing.T) {
 		if (inFirst == 4) != batching {
 			t.Errorf("batching %v: the server has got %d of 4 calls", batching, inFirst)
 		}
+	}
+}
+
+func TestCallWaitsForItsKeyInAServerThatReportsNoFreePlace(t *testing.T) {
+	w := newWired(t, 2, 1, server(8))
+	home, _ := w.call("k")
+	node, _, _ := strings.Cut(home, "/")
+	w.measure(node, 10)
+	w.call("k")
+	w.begin("first", "k")
+	report := w.nodes[node].Heartbeat(w.now)
+	report.Sandboxes[0].Idle = 0
+	w.toZone(&Event{Kind: EvHeartbeat, Heartbeat: report})
+	w.begin("second", "k")
+	w.end("first")
+	if w.in["second"] != home || w.starts != 1 {
+		t.Errorf("the call left %s: %v", home, w.in)
 	}
 }
