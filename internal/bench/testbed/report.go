@@ -146,8 +146,12 @@ func (s *SceneResult) bars() bench.BarGroup {
 		g.Title += " (not valid: host too busy)"
 	}
 	for _, x := range s.Rows {
+		name := x.Policy
+		if name == hashing { // readers of a chart do not know that abbreviation
+			name = "hashing"
+		}
 		b := bench.Bar{
-			Label: x.MeanMs.text(0) + " ms, " + x.Policy, Color: bench.OtherColor,
+			Label: x.MeanMs.text(0) + " ms, " + name, Color: bench.OtherColor,
 			Length: longest * min(x.MeanMs.Value/scaleMs, 1),
 		}
 		switch x.Policy {
