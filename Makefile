@@ -176,7 +176,7 @@ $(TOOLS)/installed: .ci/install-tools
 	touch $@
 
 apidiff: tools ## fail if the importable Go API breaks that of the previous release (needs the git history)
-	sh .ci/apidiff $(TOOLS) 475d8da5
+	sh .ci/apidiff $(TOOLS) 8c7343f1
 
 lint: tools law apidiff ## golangci-lint, the checks of the code, and the checks of Python, JavaScript and workflows
 	sh .ci/lint-go $(TOOLS)

@@ -8,8 +8,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/setting"
 )
 
-// Commands name the rows of setting.Marks by their keys. Only eager forwarding has its own kind and field, so that
-// replicas of 0.8.0 can read them.
+// Commands name the rows of setting.Marks by their keys. Only eager forwarding has its own kind and field, as in
+// the logs that 0.8.0 has written.
 
 // AddMark makes a command of the kind PutFunction or SetMark apply to one more mark.
 func (c *Command) AddMark(key string) {

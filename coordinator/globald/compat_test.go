@@ -34,7 +34,7 @@ func TestOldSchedulersAreRejected(t *testing.T) {
 }
 
 func TestOnlyJoinedSitesMayStayOnAnEarlierRelease(t *testing.T) {
-	for reads, tooOldAtSite := range map[int]bool{6: true, 7: false} {
+	for reads, tooOldAtSite := range map[int]bool{6: true, 7: false, 8: false} {
 		pull, control := wire.CatalogPull{Zone: "z", Reads: reads}, wire.Control{Reads: reads}
 		if !pull.TooOld() || !control.TooOld() {
 			t.Errorf("a scheduler of the hub that reads version %d is served", reads)

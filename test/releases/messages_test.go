@@ -35,6 +35,7 @@ var messages = []any{
 	&wire.VersionTally{},
 	&wire.Download{}, &wire.DownloadReport{}, &wire.Frame{}, &wire.ObjectReply{}, &wire.ObjectRequest{}, &wire.Peer{},
 	&wire.Permit{},
+	&wire.Proof{}, &wire.Proofs{},
 }
 
 // retired lists the keys that a release has and this version does not send. They must never be used again.

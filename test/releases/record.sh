@@ -88,6 +88,9 @@ if has rollout; then # log version 8
 	./rubato deploy shops noop.wasm --memory 48
 	./rubato alias shops canary 1 2=10 --sticky
 fi
+if ./rubato deploy --help | grep -q finish-abandoned; then # log version 9
+	./rubato deploy marked noop.wasm --forward-first-calls=false
+fi
 ./rubato record --out out/calls.jsonl --for 5s &
 recorder=$!
 for _ in 1 2 3; do

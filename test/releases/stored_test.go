@@ -29,7 +29,7 @@ func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 // logVersions has the newest version of the log that each release reads.
 var logVersions = map[string]int{
 	"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4, "1130bbe3": 5, "daf95b0b": 6, "efa1bfc0": 7,
-	"475d8da5": 8,
+	"475d8da5": 8, "8c7343f1": 9,
 }
 
 func check(t *testing.T, err error) {
@@ -215,6 +215,9 @@ func checkContent(t *testing.T, cl *daemons.Cluster, dir string) {
 	if logVersions[filepath.Base(dir)] >= 8 {
 		checkVersion8(ctx, t, c)
 	}
+	if logVersions[filepath.Base(dir)] >= 9 {
+		checkVersion9(ctx, t, c)
+	}
 	for _, name := range names {
 		if _, err := c.Invoke(ctx, client.Invocation{Function: name, Inputs: []string{"notes.txt"}}); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -293,5 +296,15 @@ func checkVersion8(ctx context.Context, t *testing.T, c *client.Client) {
 	check(t, err)
 	if len(aliases) != 1 || !aliases[0].Sticky {
 		t.Errorf("got the aliases %+v, want a sticky one", aliases)
+	}
+}
+
+// checkVersion9 checks the marks that log version 9 added.
+func checkVersion9(ctx context.Context, t *testing.T, c *client.Client) {
+	t.Helper()
+	f, err := c.Function(ctx, "marked")
+	check(t, err)
+	if !f.Controls.FinishAbandoned || f.Controls.ForwardFirstCalls {
+		t.Errorf("marked has lost its marks: %+v", f.Controls)
 	}
 }

@@ -29,7 +29,7 @@ import (
 var volatile = regexp.MustCompile(`(?i)(request.?id|call.id|\.time(Epoch)?|STREAM_NAME|RUNTIME_API|[._]PORT)(\.0)?$`)
 
 // previous is the commit of the latest release.
-const previous = "475d8da5"
+const previous = "8c7343f1"
 
 // intended has, for each release, what its functions see differently today.
 var intended = map[string]*regexp.Regexp{
@@ -42,6 +42,7 @@ var intended = map[string]*regexp.Regexp{
 	"1130bbe3": regexp.MustCompile(`^$`),
 	"daf95b0b": regexp.MustCompile(`^$`),
 	"efa1bfc0": regexp.MustCompile(`^$`),
+	"475d8da5": regexp.MustCompile(`^$`),
 	previous:   regexp.MustCompile(`^$`),
 }
 

@@ -12,14 +12,14 @@ import (
 )
 
 func TestCompatUpgradeAndPurge(t *testing.T) {
-	old := progtest.Generated(t, "package-0.8.0", `mkdir source
-		git -C ../../.. archive 475d8da5 | tar -x -C source
-		VERSION=0.8.0 ARCHES=amd64 KINDS=deb sh source/deploy/package/build.sh .
+	old := progtest.Generated(t, "package-0.9.0", `mkdir source
+		git -C ../../.. archive 8c7343f1 | tar -x -C source
+		VERSION=0.9.0 ARCHES=amd64 KINDS=deb sh source/deploy/package/build.sh .
 		rm -r source`)
 	current, err := currentPackage()
 	check(t, err)
 	m := boot(t)
-	m.install(t, old+"/rubato_0.8.0_amd64.deb")
+	m.install(t, old+"/rubato_0.9.0_amd64.deb")
 	m.startService(t)
 
 	m.install(t, current)

@@ -151,6 +151,11 @@ const commands = `
 {"Kind": 3, "Zone": {"name": "shop", "generation": 2}}
 {"Kind": 17, "Resource": {"kind": "schedule", "tenant": "acme", "name": "closing",
 	"schedule": {"cron": "0 22 * * *", "function": "till", "zone": "shop-*", "repeat_ticks": true}}}
+{"Kind": 1, "Marks": ["finish-abandoned"], "Function": {FUNCTION, "name": "embed", "package": "zip",
+	"web": {"command": "./serve", "port": 8080}, "concurrency": 32, "batching": true}}
+{"Kind": 31, "Tenant": "acme", "Name": "hook", "Marks": ["forward-first-calls"],
+	"Controls": {"forward_first_calls": true}}
+{"Kind": 32, "Target": 1800000000000}
 `
 
 // writeLog encodes a command of each kind, and a snapshot of the catalog after them.
