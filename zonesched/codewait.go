@@ -32,25 +32,25 @@ func (z *Zone) awaitCode(now time.Time, c *call, o *options, ch *policy.Choice, 
 	}
 	z.queue.clearPlanned(c)
 	ch.WakeMs = min(ms(c.fn.spec.Timeout-waited), max(ms(waited), queueTimerMs))
-	return z.spreadCode(now, c, true, z.plan(now, c, o, ch, out))
+	return z.pricer.spreadCode(now, c, true, z.plan(now, c, o, ch, out))
 }
 
 // spreadCode orders downloads until their nodes have a slot for each waiting call of c's function. It chooses the nodes
 // where c would cost least, and overwrites the pricer's options. first is that of storeAdmits.
-func (z *Zone) spreadCode(now time.Time, c *call, first bool, out []Action) []Action {
-	f, totals := c.fn, &z.fleet.totals
+func (pr *pricer) spreadCode(now time.Time, c *call, first bool, out []Action) []Action {
+	f, totals := c.fn, &pr.fleet.totals
 	slotsPerNode := max(totals.slots/max(totals.live, 1), 1)
 	wanted := (f.waiting() + slotsPerNode - 1) / slotsPerNode
 	if f.spec.SingleServer {
 		wanted = 1
 	}
 	for range min(wanted-f.h.code.timely(), downloadRedo) {
-		n := z.pricer.downloadTarget(now, c, first)
+		n := pr.downloadTarget(now, c, first)
 		if n == nil {
 			break
 		}
 		var ordered bool
-		out, ordered = z.fleet.orderDownload(now, f, n, first, out)
+		out, ordered = pr.fleet.orderDownload(now, f, n, first, out)
 		if !ordered {
 			break
 		}

@@ -223,8 +223,8 @@ func (c *call) heldUntil() time.Time {
 }
 
 // unhold removes a call from the held ones.
-func (z *Zone) unhold(now time.Time, c *call) {
-	l, ls := c.heldBy, &z.fleet.limits
+func (fl *fleet) unhold(now time.Time, c *call) {
+	l, ls := c.heldBy, &fl.limits
 	c.limited.WaitedMs += ms(now.Sub(c.since))
 	c.account(now)
 	c.heldBy, c.state = nil, callEnded
@@ -238,7 +238,7 @@ func (z *Zone) unhold(now time.Time, c *call) {
 
 // release lets a held call decide again.
 func (z *Zone) release(now time.Time, c *call, out []Action) []Action {
-	z.unhold(now, c)
+	z.fleet.unhold(now, c)
 	if d := z.records.At(c.rec); d != nil {
 		d.Limit = c.limited
 	}

@@ -54,7 +54,7 @@ func (z *Zone) streamReported(now time.Time, m *wire.Completion, out []Action) [
 	if n.health.live {
 		n.delta(now, m, z.term.Epoch())
 	}
-	out = z.sample(m, c, 0, out)
+	out = z.fleet.sample(m, c, 0, out)
 	if c != nil && len(m.Echo.Bins) > 0 {
 		z.learnRun(now, c, n, m)
 	}

@@ -88,9 +88,9 @@ func (qu *queue) renewFavored(now time.Time) {
 
 // mayRest reports whether a waiting call can ignore its timer. That only guards against lost events, and the decision
 // would find no free slot. Capacity in other zones is offered to the oldest calls without timers, see offerRemote.
-func (z *Zone) mayRest(now time.Time, c *call) bool {
+func (qu *queue) mayRest(now time.Time, c *call) bool {
 	expires := !c.hard.IsZero() && !now.Before(c.hard) || now.Sub(c.arrived) >= maxWait/2
-	full := len(z.queue.waiting) > restFrom && z.fleet.totals.free == 0
+	full := len(qu.waiting) > restFrom && qu.totals.free == 0
 	return full && !c.delayed && !expires
 }
 
