@@ -1,15 +1,14 @@
 package zonesched
 
-import (
-	"slices"
-
-	"github.com/rubato-faas/rubato/api"
-)
+import "github.com/rubato-faas/rubato/api"
 
 // A call that waits for a GPU looks idle, and the GPU's memory is not measured. So on a node with
 // wire.Heartbeat.LimitAccelerator, each busy sandbox of such a function takes a whole slot. In a server, one call holds
 // that slot, and the others are light calls. Only the leader passes the slot on when its holder completes. The node
 // thus never counts more than its leader, and rejects no calls of a leader that lacks this rule.
+//
+// A server with api.Extras.Batching holds its slot in the same way on every node with usage-based accounting: a lone
+// call uses a whole core, and further ones share its work.
 
 // guestShare is the share of a call beside the one that holds its sandbox's slot.
 const guestShare = api.LentShare + 1
@@ -19,7 +18,11 @@ func (s *nodeSpec) declares(f *function) bool {
 	return s.limitsAccelerator && f != nil && f.spec.Needs.Accelerator != ""
 }
 
-func (s *nodeSpec) hasGuests(f *function) bool { return s.declares(f) && f.spec.CallsPerSandbox() > 1 }
+// hasGuests reports whether the calls in a server of f take one slot together. f may be nil.
+func (s *nodeSpec) hasGuests(f *function) bool {
+	batches := s.usageBased && f != nil && f.spec.Batching
+	return (batches || s.declares(f)) && f.spec.CallsPerSandbox() > 1
+}
 
 // nextShare is the share of a slot that one more call of f takes on n.
 func (n *node) nextShare(f *function, cold bool) int {
@@ -69,9 +72,21 @@ func (n *node) assignSlots(h *holding) {
 	}
 }
 
-// heldByServers reports whether another function's server may never release the slot that f waits for, since new calls
-// keep joining it.
+// heldByServers reports whether other functions' servers may never release the slot or the memory that f waits for,
+// since new calls keep joining them.
 func (n *node) heldByServers(f *function) bool {
-	return n.spec.limitsAccelerator && n.free() <= 0 &&
-		slices.ContainsFunc(n.running, func(r *running) bool { return r.h != f.h && n.spec.hasGuests(r.h.fn) })
+	var shares, memMB int
+	for _, r := range n.running {
+		if r.h == f.h || !r.h.hasServers() {
+			continue
+		}
+		memMB += r.memMB + r.vacantMB
+		if n.spec.hasGuests(r.h.fn) {
+			shares += r.share
+		}
+	}
+	holdAccelerator := n.spec.limitsAccelerator && n.free() <= 0 && shares > 0
+	holdAllSlots := shares >= n.spec.slots*api.WholeSlot
+	holdMemory := n.spec.memMB-memMB < f.leastMB()
+	return holdAccelerator || holdAllSlots || holdMemory
 }

@@ -36,10 +36,11 @@ func TestHotKeySpreadsOnlyIfItsHitsSlowEachOtherDown(t *testing.T) {
 }
 
 func TestFurtherCallInABusyServerEvictsNothing(t *testing.T) {
-	busy := sandboxes{servers: 1, busy: 1, heldMB: 3}
-	idle := sandboxes{servers: 1, heldMB: 3}
-	handler := sandboxes{busy: 1, heldMB: 3}
-	if busy.growsMB(5) != 0 || idle.growsMB(5) != 2 || handler.growsMB(5) != 2 {
+	h := &holding{concurrency: 10, memMB: 100}
+	busy := sandboxes{h: h, servers: 1, busy: 1, heldMB: 3}
+	idle := sandboxes{h: h, servers: 1, heldMB: 3}
+	handler := sandboxes{h: &holding{}, busy: 1, heldMB: 3}
+	if busy.growsMB(5) != 0 || idle.growsMB(5) != 20 || handler.growsMB(5) != 2 {
 		t.Errorf("they grow by %d, %d and %d MB", busy.growsMB(5), idle.growsMB(5), handler.growsMB(5))
 	}
 }

@@ -95,7 +95,7 @@ func (in *Inspector) Usage() (u zoneview.Usage) {
 			u.Running += len(n.running)
 			u.MemMB += n.spec.memMB
 			u.MemUsedMB += n.load.usedMB
-			u.PromisedMB += n.load.busyMB
+			u.PromisedMB += n.load.promisedMB()
 			taken += n.load.shares
 		}
 	}

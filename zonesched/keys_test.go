@@ -48,11 +48,12 @@ type wired struct {
 	*bed
 	nodes map[string]*nodeagent.Node
 	// in is the sandbox of each call that has begun to run, as "node/number".
-	in      map[string]string
-	starts  int
-	stops   int
-	codes   []api.Code // of all responses
-	samples []*api.Sample
+	in         map[string]string
+	starts     int
+	stops      int
+	rejections int        // of dispatches, by nodes
+	codes      []api.Code // of all responses
+	samples    []*api.Sample
 	// With hold, starts do not end until release. old removes what nodes of the third release do not know.
 	hold, old bool
 	held      []func()
@@ -132,6 +133,9 @@ func (w *wired) toNode(name string, ev nodeagent.Event) {
 		case nodeagent.ActStop:
 			w.stops++
 		case nodeagent.ActComplete:
+			if a.Completion.Outcome == api.OutcomeRefused {
+				w.rejections++
+			}
 			w.toZone(&Event{Kind: EvCompletion, Completion: a.Completion})
 		case nodeagent.ActReport:
 			w.toZone(&Event{Kind: EvHeartbeat, Heartbeat: w.nodes[name].Heartbeat(w.now)})

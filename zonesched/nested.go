@@ -71,7 +71,7 @@ func (n *node) admitsCaller(f *function, cold bool) bool {
 			}
 		}
 		boxes := running
-		if h.shared {
+		if h.hasServers() {
 			boxes = min(running, max(s.servers, starts, 1))
 			if h == f.h && !cold && running > 0 { // the call joins one of them
 				memMB -= h.callerMB

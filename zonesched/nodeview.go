@@ -90,7 +90,7 @@ func (in *Inspector) nodeView(now time.Time, n *node) zoneview.Node {
 		LimitAccelerator: n.spec.limitsAccelerator,
 		LinkMbps:         n.link.limitMbps, MeasuredMbps: math.Round(100*n.link.speed.mbps()) / 100,
 		Class: n.spec.className, PricePerH: n.spec.price, EnergyClass: n.spec.energy,
-		SlotsTaken: float64(n.load.shares) / api.WholeSlot, MemUsedMB: n.load.usedMB, PromisedMB: n.load.busyMB,
+		SlotsTaken: float64(n.load.shares) / api.WholeSlot, MemUsedMB: n.load.usedMB, PromisedMB: n.load.promisedMB(),
 		Objects: len(n.cache.objects), ObjectBytes: n.cache.bytes, CacheMax: n.cache.maxBytes,
 		SeenMsAgo: ms(now.Sub(n.contact.lastSeen)), HealthCheck: n.contact.healthCheck, Server: n.spec.server,
 		S3Stores: n.s3Stores, CPUPressure: n.spec.pressure, CPUUsed: float64(n.spec.cpuUsed) / 1000,
@@ -114,9 +114,9 @@ func (in *Inspector) nodeView(now time.Time, n *node) zoneview.Node {
 		}
 		idle := s.idle / places
 		busy := api.ShareOf(s.idle+s.busy, places) - idle
-		if s.servers > 0 && s.h.fn != nil && n.spec.server == nil { // a server that computes offers fewer places
-			busy = api.ShareOf(s.busy, n.spec.places(s.h.fn))
-			idle = max(s.servers-busy, 0)
+		if s.servers > 0 && n.spec.server == nil {
+			whole := s.whole()
+			idle, busy = whole.idle, whole.busy
 		}
 		v.Sandboxes = append(v.Sandboxes, wire.SandboxReport{
 			Function: key, State: s.state, Idle: idle, Busy: busy, MemoryMB: places * s.memMB,

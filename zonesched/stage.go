@@ -115,7 +115,7 @@ func (pw *prewarms) newStage(now time.Time, id string, spec api.Function) *stage
 	f.key = spec.SandboxKey()
 	f.h = pw.fleet.holdingOf(f.key)
 	f.h.fn = f
-	pw.fleet.codeUsers.setCode(f.h, &spec)
+	pw.fleet.describeVersion(f.h, &spec)
 	if current != nil {
 		f.inheritShare(current.h)
 		s.want = max(s.want, current.boxesInUse(now))

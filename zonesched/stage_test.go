@@ -197,7 +197,7 @@ func TestMinWarmCountsServers(t *testing.T) {
 		t.Errorf("two servers are not just enough: %s", text(b.acts))
 	}
 	b.stagingNode(8, wire.SandboxReport{Function: "t/f@2", Idle: 150, Servers: 3})
-	if h.atMinWarm(49) || !h.atMinWarm(50) {
+	if h.atMinWarm(0) || !h.atMinWarm(1) {
 		t.Error("want one server to evict")
 	}
 }
