@@ -124,3 +124,55 @@ func TestVersionCountsWhatCallersSaw(t *testing.T) {
 		t.Errorf("the version has %+v, and the zone %+v", runs, all)
 	}
 }
+
+// retry makes an attempt with an idempotency key, whose caller disconnects after 5 s.
+func (w *wired) retry(runMs uint32) {
+	w.t.Helper()
+	if w.z.calls["c"] == nil {
+		w.arrive(api.Invocation{Keyed: &api.Keyed{Key: "k"}, Sketch: &api.Sketch{Route: runMs}})
+	} else {
+		w.toZone(&Event{Kind: EvJoin, ID: "c"})
+	}
+	w.fireAfter(5 * time.Second)
+	if w.z.calls["c"] == nil {
+		w.t.Fatal("the call has stopped while its caller waited")
+	}
+	w.toZone(&Event{Kind: EvCancel, ID: "c", Left: true})
+	if w.z.calls["c"] == nil {
+		w.end("c")
+		w.toNode("n0", nodeagent.Event{Kind: nodeagent.EvAck, IDs: []string{"c"}, Epoch: w.z.Epoch()})
+	}
+}
+
+func TestRetriesRestartAHungCallOnce(t *testing.T) {
+	for runMs, want := range map[uint32][]int{10: {0, 1, 1, 1, 1, 1}, 20_000: {0, 0, 0, 0, 0, 0}} {
+		w := finishing(t)
+		w.z.fleet.fns["t/f"].prepMs.add(1000)
+		var stops []int
+		for range want {
+			w.retry(runMs)
+			stops = append(stops, w.stops)
+		}
+		w.end("c")
+		if !slices.Equal(stops, want) || w.codes[len(w.codes)-1] != api.CodeOK {
+			t.Errorf("predicted at %d ms: stops %v, responses %q", runMs, stops, w.codes)
+		}
+	}
+}
+
+func TestServerErrorAfterTheDeadlineIsATimeout(t *testing.T) {
+	for _, c := range []struct {
+		took   time.Duration
+		status int
+		want   api.Code
+	}{{time.Second, 504, api.CodeDeadline}, {time.Second, 200, api.CodeOK}, {time.Second / 2, 504, api.CodeOK}} {
+		w := finishing(t)
+		w.arrive(api.Invocation{Affinity: "k", BudgetMs: 1000})
+		w.after(c.took)
+		result := fmt.Appendf(nil, `{"statusCode": %d}`, c.status)
+		w.toNode("n0", nodeagent.Event{Kind: nodeagent.EvExecuted, ID: "c", Sandbox: 1, Result: result})
+		if !slices.Equal(w.codes, []api.Code{c.want}) {
+			t.Errorf("%+v: responses %q", c, w.codes)
+		}
+	}
+}

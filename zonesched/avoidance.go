@@ -98,8 +98,8 @@ func (f *function) avoidedNames() (names []string) {
 	return names
 }
 
-// failingFunctions returns the functions that avoid n, and have succeeded elsewhere since. Only that shows that the
-// node is the cause. It returns nil for none.
+// failingFunctions returns the functions whose ejection of n is confirmed (see probes.go), and that keep succeeding
+// elsewhere. It returns nil for none.
 func (n *node) failingFunctions() *zoneview.Failing {
 	var names []string
 	for f := range n.avoidedBy {
@@ -116,7 +116,8 @@ func (n *node) failingFunctions() *zoneview.Failing {
 }
 
 func (f *function) hasConfirmed(n *node) bool {
-	return f.sick.successes >= f.outliers[n].successes+failingCalls
+	o := f.outliers[n]
+	return o.confirmed && f.sick.successes >= o.successes+failingCalls
 }
 
 // FailingNodes returns, by the name of a node, how many function versions fail there and succeed elsewhere.

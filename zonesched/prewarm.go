@@ -293,7 +293,7 @@ func (pw *prewarms) result(now time.Time, p prewarming, m *wire.Completion) {
 	} else if f.model != "" && m != nil && m.Code == api.CodeFunction {
 		f.loadFailed(now, p.node)
 	} else if m != nil && (m.Code == api.CodeFunction || m.Code == api.CodeDeadline) && f.model == "" {
-		pw.fleet.failedOn(now, f, p.node, 0)
+		pw.fleet.failedOn(now, f, p.node, failedCall{})
 	}
 	if f.warmFails++; ok {
 		f.warmFails = 0

@@ -24,13 +24,18 @@ func (w *wired) beginOf(function, id string) {
 	w.toZone(&Event{Kind: EvArrive, Call: &api.Invocation{ID: id, Tenant: "t", Function: function}})
 }
 
-// measureCall lets the node measure the sandbox of a running call.
-func (w *wired) measureCall(id string, heldMB, share int) {
+func (w *wired) sandboxOf(id string) (node string, sandbox uint64) {
 	node, number, _ := strings.Cut(w.in[id], "/")
 	sandbox, err := strconv.ParseUint(number, 10, 64)
 	if err != nil {
 		w.t.Fatalf("%s does not run", id)
 	}
+	return node, sandbox
+}
+
+// measureCall lets the node measure the sandbox of a running call.
+func (w *wired) measureCall(id string, heldMB, share int) {
+	node, sandbox := w.sandboxOf(id)
 	w.toNode(node, nodeagent.Event{
 		Kind: nodeagent.EvMeasured, Sandbox: sandbox, HeldMB: heldMB, PeakMB: heldMB, Share: share,
 	})
@@ -38,7 +43,9 @@ func (w *wired) measureCall(id string, heldMB, share int) {
 
 func (w *wired) tickAfter(d time.Duration) {
 	w.after(d)
-	w.toZone(&Event{Kind: EvHeartbeat, Heartbeat: w.nodes["n0"].Heartbeat(w.now)})
+	for _, name := range sortedKeys(w.nodes) {
+		w.toZone(&Event{Kind: EvHeartbeat, Heartbeat: w.nodes[name].Heartbeat(w.now)})
+	}
 	w.toZone(&Event{Kind: EvTick})
 }
 

@@ -21,6 +21,7 @@ import (
 //
 // A function that runs on one node cannot know whether it would fail elsewhere too. So an ejection is also the
 // experiment. It is undone if the function's usual share of failures rises so far that it explains those of the node.
+// probes.go undoes it sooner if the node was not the cause, and sickversions.go passes it on to the next version.
 
 const (
 	// ejectEvidence takes three failures in a row of a function that never fails, or seven of one that fails a tenth of
@@ -40,7 +41,7 @@ const (
 	// A call that is given up has hung if it has run hangFactor times as long as predicted, and at least minHang.
 	hangFactor = 4
 	minHang    = 500 * time.Millisecond
-	// maxOutliers limits the nodes that one function suspects or avoids, at about 200 bytes each. Beyond it, the suspect
+	// maxOutliers limits the nodes that one function suspects or avoids, at about 250 bytes each. Beyond it, the suspect
 	// with the least evidence is forgotten.
 	maxOutliers = 256
 	// sharedFailures is how many calls of several keys must fail in a row until each further one counts.
@@ -57,6 +58,7 @@ type sickness struct {
 	inRow            int     // failures since the last success
 	blind            int     // ejections since the last success
 	listed           bool    // it is in fleet.avoiding
+	lastSuccess      success
 	// firstKey is the first affinity key that has succeeded. hasMoreKeys is set once another one has.
 	firstKey    uint64
 	hasMoreKeys bool
@@ -85,6 +87,18 @@ type suspicion struct {
 	ownAt     uint64
 	keys      [4]uint64 // the latest keys that have failed; each counts once
 	successes uint64    // sickness.successes at the last ejection
+	// failingSince is when the first of outlier.failures was reported, and crashedAt the last crash of a server.
+	failingSince, crashedAt time.Time
+	// These describe the last ejection: see probes.go and sickversions.go.
+	confirmed, probed, inherited bool
+}
+
+// failedCall is what failedOn needs to know of a call. It is zero for a failed prewarm.
+type failedCall struct {
+	key          uint64 // see failureKey
+	dispatchedAt time.Time
+	follows      success
+	lostServer   bool // its server has crashed or failed to start, which fails all calls there
 }
 
 // A success is half as likely on a sick node, whatever the usual share of failures is.
@@ -124,8 +138,14 @@ func (fl *fleet) judge(now time.Time, c *call, a *wire.Response) {
 		f.succeededOn(n, c.run.at)
 	case c.inv.Retry && !f.sick.countsRetry(c):
 	case a.Code == api.CodeFunction, a.Code == api.CodeOK && !shedsLoad(a), c.hung(now, a):
-		fl.failedOn(now, f, n, c.failureKey())
+		fl.failedOn(now, f, n, failedCall{c.failureKey(), c.run.at, c.run.follows, f.h.hasServers() && lostSandbox(a)})
 	}
+}
+
+// lostSandbox reports whether a call's sandbox has crashed or failed to start.
+func lostSandbox(a *wire.Response) bool {
+	returnedError := a.Timing.RunMs > 0 && (len(a.Result) > 0 || a.ResultRef != "")
+	return a.Code == api.CodeFunction && !returnedError
 }
 
 func shedsLoad(a *wire.Response) bool {
@@ -139,8 +159,12 @@ func shedsLoad(a *wire.Response) bool {
 // function's timeout.
 func (c *call) hung(now time.Time, a *wire.Response) bool {
 	gaveUp := a.Code == api.CodeCanceled || a.Code == api.CodeDeadline
+	return gaveUp && c.seemsHung(now)
+}
+
+func (c *call) seemsHung(now time.Time) bool {
 	patience := max(duration(hangFactor*math.Exp(c.run.mu)), minHang)
-	return gaveUp && now.Sub(c.run.at) >= min(patience, c.fn.spec.Timeout)
+	return now.Sub(c.run.at) >= min(patience, c.fn.spec.Timeout)
 }
 
 // failureKey identifies calls that may fail for one cause of their own, such as a customer's bad data. It is 0 for a
@@ -160,7 +184,11 @@ func (f *function) succeededOn(n *node, dispatchedAt time.Time) {
 			return
 		}
 		f.readmit(n)
+		if !o.confirmed {
+			o.passProbe(dispatchedAt)
+		}
 	}
+	s.lastSuccess = success{n, dispatchedAt}
 	s.calls++
 	s.successes++
 	s.inRow, s.blind = 0, 0
@@ -179,21 +207,33 @@ func (f *function) succeededOn(n *node, dispatchedAt time.Time) {
 }
 
 // failedOn counts a failure of a call or of a start, and ejects n if there is enough evidence.
-func (fl *fleet) failedOn(now time.Time, f *function, n *node, key uint64) {
+func (fl *fleet) failedOn(now time.Time, f *function, n *node, failure failedCall) {
+	o, isSuspect := f.outliers[n]
 	if f.isAvoiding(n) {
+		o.confirmed = o.confirmed || failure.follows.contradicts(n, &o)
+		f.outliers[n] = o
+		return
+	}
+	if failure.lostServer && failure.dispatchedAt.Before(o.crashedAt) { // another of its calls has counted that crash
 		return
 	}
 	s := &f.sick
 	s.inRow++
-	o, isSuspect := f.outliers[n]
 	if f.spec.SingleServer || !isSuspect && !f.hasPlaceForSuspect() {
 		return
 	}
 	if !isSuspect || o.boot != n.seq.boot {
 		o = outlier{suspicion: suspicion{boot: n.seq.boot, usual: s.usual}}
 	}
+	if o.failures == 0 {
+		o.failingSince = now
+	}
+	if failure.lostServer {
+		o.crashedAt = now
+	}
 	o.failures++
-	if o.countsKey(key) {
+	o.confirmed = o.isConfirmedBy(n, failure)
+	if o.countsKey(failure.key) {
 		o.usual = min(o.usual, s.usual)
 		s.usual += usualWeight * (1 - s.usual)
 		s.calls++
@@ -266,8 +306,15 @@ func (fl *fleet) eject(now time.Time, f *function, n *node) {
 	s, o := &f.sick, f.outliers[n]
 	o.eject(now)
 	o.successes = s.successes
+	o.probed = false
+	o.inherited = false
 	f.outliers[n] = o
 	s.blind++
+	fl.avoid(f, n)
+}
+
+func (fl *fleet) avoid(f *function, n *node) {
+	s := &f.sick
 	s.avoided = append(s.avoided, n)
 	if n.avoidedBy == nil {
 		n.avoidedBy = map[*function]struct{}{}

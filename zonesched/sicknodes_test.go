@@ -100,6 +100,14 @@ func sickWard(t *testing.T, nodes int) *ward {
 	return w
 }
 
+// confirmedWard is a sickWard whose node has also failed its probe.
+func confirmedWard(t *testing.T, nodes int) *ward {
+	w := sickWard(t, nodes)
+	w.run(2, result(throws).on("n0"))
+	w.wantAvoided("n0")
+	return w
+}
+
 func withAffinity(key string) func(*api.Invocation) {
 	return func(inv *api.Invocation) { inv.Affinity = key }
 }
@@ -121,7 +129,7 @@ func TestWhichFailuresEjectANode(t *testing.T) {
 		"missing input": {func(m *wire.Completion) { m.Outcome, m.Code = api.OutcomeFunctionError, api.CodeNotFound }, false},
 	} {
 		w := newWard(t, 3)
-		if got := w.run(50, c.result.on("n0"))["n0"]; (got == 3) != c.ejects {
+		if got := w.run(50, c.result.on("n0"))["n0"]; (got == 4) != c.ejects { // three, and the probe
 			t.Errorf("%s: the node got %d calls", name, got)
 		}
 	}
@@ -159,7 +167,7 @@ func TestErrorsTeachOnlyAFunctionThatNeverSucceeds(t *testing.T) {
 }
 
 func TestRepairedNodeGetsItsCallsBack(t *testing.T) {
-	w := sickWard(t, 3)
+	w := confirmedWard(t, 3)
 	w.run(ejectSuccesses, succeeds)
 	w.wantAvoided("n0")
 	w.pass(minEjection)
@@ -184,7 +192,7 @@ func TestWhatEndsAnEjection(t *testing.T) {
 			w.wantAvoided("n0")
 			w.pass(maxExtension)
 		},
-		"a new version": func(w *ward) {
+		"a new version, if nothing has succeeded elsewhere": func(w *ward) {
 			spec := *w.z.fleet.fns["t/f"].spec
 			spec.Version++
 			w.step(&Event{Kind: EvFunctions, Functions: []api.Function{spec}})
@@ -218,7 +226,7 @@ func TestFunctionKeepsTwoThirdsOfItsNodes(t *testing.T) {
 		f := w.z.fleet.fns["t/f"]
 		for _, name := range w.nodes {
 			for range 3 {
-				w.z.fleet.failedOn(w.now, f, w.z.fleet.byName[name], 0)
+				w.z.fleet.failedOn(w.now, f, w.z.fleet.byName[name], failedCall{})
 			}
 			f.sick.blind, f.sick.usual = 0, 0
 		}
@@ -282,8 +290,7 @@ func TestOneCauseMovesNoOtherKeys(t *testing.T) {
 }
 
 func TestAvoidedNodeTakesCallsThatRiskARejection(t *testing.T) {
-	w := sickWard(t, 2)
-	w.run(1, succeeds)
+	w := confirmedWard(t, 2)
 	var id, node string
 	queued := 0
 	for w.begin(); node == ""; queued++ {
@@ -352,7 +359,7 @@ func TestOperatorIsToldOnceCallsSucceedElsewhere(t *testing.T) {
 	if p := w.view().Problems(w.now); len(p) > 0 {
 		t.Errorf("before a success: %v", p)
 	}
-	w.run(failingCalls, succeeds)
+	w.run(failingCalls+1, result(throws).on("n0"))
 	p := w.view().Problems(w.now)
 	if len(p) != 1 || p[0].Machine != "n0" || !strings.HasSuffix(p[0].Problem, "t/f") {
 		t.Errorf("problems: %v", p)
@@ -373,7 +380,7 @@ func TestSuspectsAreLimited(t *testing.T) {
 	w := newWard(t, 2*maxOutliers)
 	f := w.z.fleet.fns["t/f"]
 	for _, n := range w.z.fleet.nodes {
-		w.z.fleet.failedOn(w.now, f, n, 0)
+		w.z.fleet.failedOn(w.now, f, n, failedCall{})
 	}
 	if len(f.outliers) != maxOutliers {
 		t.Errorf("%d suspects", len(f.outliers))

@@ -137,6 +137,7 @@ func (f *function) boxesInUse(now time.Time) int {
 // complete.
 func (z *Zone) advanceStage(now time.Time, s *stage, out []Action) []Action {
 	z.fleet.matchProfiles(s.f) // new profiles only meet deployed functions
+	z.fleet.avoidInStartCheck(s.f)
 	starting := len(z.prewarms.startsOf(s))
 	for ; s.view.Started+starting < s.want && !now.Before(s.f.warmAt); starting++ {
 		var n *node

@@ -4262,7 +4262,7 @@ components:
         at: {type: string, format: date-time}
         by:
           type: string
-          description: '`match`, `age`, `order`, `class turn`, `fair share`, `kept node` or `light call`.'
+          description: '`match`, `age`, `order`, `class turn`, `fair share`, `kept node`, `light call` or `probe`.'
         index:
           type: number
           description: 'The call''s rank value for that reason: its response ratio, or its age in ms.'

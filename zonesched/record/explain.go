@@ -272,7 +272,9 @@ func (d *Decision) explainLater(t *text) {
 	}
 	d.explainForward(t)
 	d.explainLink(t)
-	if f := d.Freed; f.By != "" {
+	if f := d.Freed; f.By == ByProbe {
+		t.say("It ran on %s as a probe, to find out whether that node had caused the function's failures.", &f.Slot)
+	} else if f.By != "" {
 		index := ""
 		if f.Index > 0 {
 			index = fmt.Sprintf(" (%.2f)", f.Index)

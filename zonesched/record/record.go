@@ -160,6 +160,9 @@ func (d *Decision) Tenant() string {
 	return cmp.Or(d.Caller, owner)
 }
 
+// ByProbe is the Freed.By of a call that has tried a node which its function avoids.
+const ByProbe = "probe"
+
 // Freed says why a waiting call got a freed slot before others.
 type Freed struct {
 	At time.Time `json:"at"`
