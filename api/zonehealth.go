@@ -41,7 +41,7 @@ func (m *DiskMark) IsCopyOf(earlier *DiskMark) bool {
 }
 
 // Runs counts the calls of one version that a zone has run, or has failed to run, wherever they arrived. It leaves out
-// canceled and throttled calls. The counts of a version also leave out retries, which are no new evidence.
+// canceled and throttled calls. The counts of a version also leave out retries, except for Invocation.Stalled.
 type Runs struct {
 	Version uint64 `json:"version"`
 	Calls   uint64 `json:"calls"`

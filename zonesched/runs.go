@@ -50,7 +50,7 @@ func (z *zoneRuns) count(now time.Time, f *function, version uint64, inv *api.In
 	if failed {
 		z.failedAt = now
 	}
-	if inv.Retry {
+	if inv.Retry && !inv.Stalled {
 		return
 	}
 	runs := f.runs.of(version)

@@ -22,6 +22,7 @@ const priority = 3
 func (b *Batch) Describe(inv *api.Invocation, ulid string, s *api.EventSource) {
 	inv.ID, inv.Priority, inv.Batch = CallID(ulid, s.ID, b.Lane), priority, true
 	inv.Retry = b.repeats
+	inv.Stalled = b.stalled
 	if s.Order != api.OrderNone {
 		inv.Affinity = fmt.Sprint(s.ID, "/", b.Lane)
 	}

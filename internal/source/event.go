@@ -133,6 +133,7 @@ type Batch struct {
 	number  uint64 // counts calls from 1
 	entries []*entry
 	repeats bool // one of its messages has failed before
+	stalled bool // see stalledAfter
 	// retry is set if the batch is the first message of this parked key. isolated means that another call has
 	// started and succeeded between that message's first failure and this call, so the function works.
 	retry    *parkedKey

@@ -13,6 +13,9 @@ const (
 	// The delay of a retry doubles from firstRetryDelay up to maxDelay.
 	firstRetryDelay = 250 * time.Millisecond
 	maxDelay        = 30 * time.Second
+	// stalledAfter is the number of failed attempts after which a message's retries count against the function's
+	// version, unless another message has succeeded. Blocked keys make no other calls that a rollout could judge.
+	stalledAfter = 3
 	// stuckAfter is the number of attempts after which a key counts as stuck, see Status.
 	stuckAfter = 6
 )

@@ -121,3 +121,23 @@ func TestOutageSparesAKeyWithAnEarlierLetter(t *testing.T) {
 	w.pass(time.Hour)
 	expect(t, "letters", w.letters, []string{"bad"})
 }
+
+func TestRetriesAreStalledFromTheFourthAttemptUntilAnotherMessageSucceeds(t *testing.T) {
+	w := newWorld(t, defaultConfig(), 1)
+	w.publish("k", "bad")
+	w.pass(2 * time.Second)
+	expect(t, "alone", w.stalled, []bool{false, false, false, true})
+	w.publish("other", "ok")
+	w.pass(time.Minute)
+	expect(t, "after a success", w.stalled[4:], []bool{false, false, false})
+}
+
+func TestProbesOfAnOutageAreStalled(t *testing.T) {
+	w := newWorld(t, defaultConfig(), 1)
+	w.down = true
+	for k := range 2 * outageAfter {
+		w.publish(fmt.Sprint(k), "ok")
+	}
+	w.pass(time.Minute)
+	expect(t, "the last probe", w.stalled[len(w.stalled)-1], true)
+}

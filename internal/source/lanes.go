@@ -96,7 +96,8 @@ func (c *Core) nextBatch(now time.Time, l *lane) *Batch {
 	k := heap.Pop(&l.retries).(*parkedKey)
 	l.retried = true
 	isolated := k.attempts > 0 && c.succeeded >= k.first.suspectedAt
-	return &Batch{entries: []*entry{k.first}, retry: k, isolated: isolated}
+	stalled := !isolated && k.attempts+c.outage.retries >= stalledAfter
+	return &Batch{entries: []*entry{k.first}, retry: k, isolated: isolated, stalled: stalled}
 }
 
 // fills reports whether a lane waits for messages that the broker already has. Otherwise each fetch would start a small

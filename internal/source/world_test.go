@@ -41,6 +41,7 @@ type world struct {
 	letters  []string
 	stored   int // letters, each with one or more messages
 	calls    [][]string
+	stalled  []bool // for each of calls
 
 	down, rejecting, reporting bool // what the function and the zone do
 	behind                     bool // what the broker says, rightly or not
@@ -140,6 +141,9 @@ func (w *world) checkCall(b *Batch) {
 		w.t.Fatalf("a batch has %d messages and %d bytes", len(values), bytes)
 	}
 	w.calls = append(w.calls, values)
+	var inv api.Invocation
+	b.Describe(&inv, "", &api.EventSource{})
+	w.stalled = append(w.stalled, inv.Retry && inv.Stalled)
 }
 
 func (w *world) checkPositions(positions []broker.Position) {
