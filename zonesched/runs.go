@@ -17,19 +17,41 @@ import (
 const keptRuns = 4
 
 // versionRuns has a function's counts, the most recently called version last.
-type versionRuns []api.Runs
+type versionRuns []countedVersion
+
+type countedVersion struct {
+	api.Runs
+	fingerprint uint64 // of its code and settings; set at a change of the catalog
+}
+
+// dropLostRuns drops the counts of another version with the number of next: a restored catalog uses numbers again.
+// The version that an abort returns to keeps its counts, which are the next rollout's baseline. f may be nil.
+func (f *function) dropLostRuns(next *api.Function) {
+	if f == nil {
+		return
+	}
+	for i := range f.runs {
+		if f.runs[i].Version == f.spec.Version {
+			f.runs[i].fingerprint = f.spec.Fingerprint()
+		}
+	}
+	isNew := next.Version > f.spec.Version
+	f.runs = slices.DeleteFunc(f.runs, func(r countedVersion) bool {
+		return r.Version == next.Version && (isNew || r.fingerprint != next.Fingerprint())
+	})
+}
 
 func (all *versionRuns) of(version uint64) *api.Runs {
 	if n := len(*all); n > 0 && (*all)[n-1].Version == version {
-		return &(*all)[n-1]
+		return &(*all)[n-1].Runs
 	}
-	runs := api.Runs{Version: version}
-	if i := slices.IndexFunc(*all, func(r api.Runs) bool { return r.Version == version }); i >= 0 {
+	runs := countedVersion{Runs: api.Runs{Version: version}}
+	if i := slices.IndexFunc(*all, func(r countedVersion) bool { return r.Version == version }); i >= 0 {
 		runs = (*all)[i]
 		*all = slices.Delete(*all, i, i+1)
 	}
 	*all = append((*all)[max(len(*all)+1-keptRuns, 0):], runs)
-	return &(*all)[len(*all)-1]
+	return &(*all)[len(*all)-1].Runs
 }
 
 // zoneRuns counts the calls of all functions.
@@ -86,7 +108,11 @@ func (in *Inspector) Runs(id string) api.ZoneVersion {
 	if f == nil {
 		return api.ZoneVersion{}
 	}
-	return api.ZoneVersion{Version: f.spec.Version, Runs: slices.Clone(f.runs)}
+	v := api.ZoneVersion{Version: f.spec.Version}
+	for _, r := range f.runs {
+		v.Runs = append(v.Runs, r.Runs)
+	}
+	return v
 }
 
 // AllRuns returns the counts of all functions together.

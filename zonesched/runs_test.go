@@ -1,0 +1,61 @@
+package zonesched
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+func TestCountsBelongToAVersionNotToItsNumber(t *testing.T) {
+	type deployment struct {
+		version uint64
+		env     string
+	}
+	for name, c := range map[string]struct {
+		history []deployment // each gets one call
+		calls   uint64       // of the last one
+	}{
+		"restart":                 {[]deployment{{2, "a"}, {2, "a"}}, 2},
+		"abort":                   {[]deployment{{2, "a"}, {3, "b"}, {2, "a"}}, 2},
+		"deployed after restore":  {[]deployment{{2, "a"}, {3, "b"}, {2, "a"}, {3, "b"}}, 1},
+		"restore, same number":    {[]deployment{{2, "a"}, {2, "b"}}, 1},
+		"restore, earlier number": {[]deployment{{2, "a"}, {3, "b"}, {2, "c"}}, 1},
+	} {
+		for _, published := range []bool{false, true} {
+			b := newBed(t, nil)
+			b.node("a", 8, 0)
+			f, _ := b.view().Function("t/f")
+			for i, d := range c.history {
+				ev := &Event{Kind: EvFunctions, Restarts: map[string]uint64{"t/f": uint64(i + 1)}}
+				if published {
+					ev.Published = []api.Function{f}
+				}
+				f.Version = d.version
+				f.Env = map[string]string{"V": d.env}
+				ev.Functions = []api.Function{f}
+				b.step(ev)
+				b.invoke(fmt.Sprint(i), "f")
+				b.done(fmt.Sprint(i), "a")
+			}
+			if all := b.view().Runs("t/f"); all.RunsOf(f.Version).Calls != c.calls {
+				t.Errorf("%s, published %t: %+v, want %d calls", name, published, all, c.calls)
+			}
+		}
+	}
+}
+
+func TestOnlyStalledRetriesCount(t *testing.T) {
+	for _, stalled := range []bool{false, true} {
+		b := newBed(t, nil)
+		b.node("a", 1, 1)
+		b.invoke("c", "f", func(inv *api.Invocation) {
+			inv.Retry = true
+			inv.Stalled = stalled
+		})
+		b.done("c", "a")
+		if runs := b.view().Runs("t/f").Runs; (len(runs) > 0) != stalled {
+			t.Errorf("stalled %t: %+v", stalled, runs)
+		}
+	}
+}
