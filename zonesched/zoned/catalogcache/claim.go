@@ -19,6 +19,9 @@ import (
 const (
 	claimInterval = 2 * time.Second
 	claimTimeout  = 10 * time.Second
+	// resumeTimeout is how long a copy keeps its claim after an outage, since another zone would start over. It exceeds
+	// the longest pause between the retries of Deps.Fetch.
+	resumeTimeout = time.Minute
 )
 
 // claim is what one scheduler knows of an artifact's claim.
@@ -28,6 +31,7 @@ type claim struct {
 	held      bool
 	// stored is the time of another zone's last write, by the store's clock. seenAt is when it was noticed, by this one.
 	stored, seenAt time.Time
+	cutOffAt       time.Time // when this zone last found the link down
 }
 
 func (c *claim) isOwn(info objectstore.Info) bool { return info.Digest == api.SHA256([]byte(c.zone)) }
@@ -47,7 +51,10 @@ func (c *claim) acquire(ctx context.Context) bool {
 		c.seenAt = time.Now()
 	case time.Since(c.seenAt) >= claimTimeout:
 		c.seenAt = time.Now()
-		if c.deps.Linked(ctx) == nil {
+		if c.deps.Linked(ctx) != nil {
+			c.cutOffAt = time.Now()
+		}
+		if time.Since(c.cutOffAt) >= resumeTimeout {
 			c.write(ctx)
 			c.held = true
 		}
@@ -59,16 +66,22 @@ func (c *claim) write(ctx context.Context) {
 	_, _ = c.deps.Objects.Put(ctx, c.key, strings.NewReader(c.zone)) // at worst, another zone takes over
 }
 
-// keep renews the claim while copied grows. It returns when ctx is done, or another zone has taken over.
-func (c *claim) keep(ctx context.Context, copied func() int64) {
-	var renewedAt int64
+// keep renews the claim while the copy advances. Other zones can miss a short outage, so it also does during the first
+// resumeTimeout of retries. It returns when ctx is done, or another zone has taken over.
+func (c *claim) keep(ctx context.Context, progress func() (copied int64, retrying bool)) {
+	var before int64
+	var advancedAt time.Time
 	for c.held && tasks.Sleep(ctx, claimInterval) {
 		info, err := c.deps.Objects.Stat(ctx, c.key)
+		copied, retrying := progress()
 		switch {
 		case err == nil && !c.isOwn(info):
 			c.held = false
-		case copied() != renewedAt:
-			renewedAt = copied()
+		case copied != before:
+			before = copied
+			advancedAt = time.Now()
+			c.write(ctx)
+		case retrying && time.Since(advancedAt) < resumeTimeout:
 			c.write(ctx)
 		}
 	}

@@ -52,6 +52,62 @@ func TestOneZoneCopiesUnlessItStalls(t *testing.T) {
 	}
 }
 
+// flakyLink is down for outage after each 100 s. A copy over it takes 150 s, and retries as sitestore's does.
+func flakyLink(store objectstore.Store, outage time.Duration, copies *atomic.Int64) *Deps {
+	began := time.Now()
+	linked := func(context.Context) error {
+		if time.Since(began)%(100*time.Second+outage) >= 100*time.Second {
+			return api.ErrCutOff
+		}
+		return nil
+	}
+	fetch := func(ctx context.Context, key string, report func(int64, error)) error {
+		copies.Add(1)
+		for i := range int64(150) {
+			for delay := time.Second; linked(ctx) != nil && ctx.Err() == nil; delay = min(2*delay, 30*time.Second) {
+				report(i, api.ErrCutOff)
+				tasks.Sleep(ctx, delay)
+			}
+			if !tasks.Sleep(ctx, time.Second) {
+				return ctx.Err()
+			}
+			report(i+1, nil)
+		}
+		_, err := store.Put(ctx, key, strings.NewReader("code"))
+		return err
+	}
+	return &Deps{Objects: store, Linked: linked, Fetch: fetch}
+}
+
+func TestCopyKeepsItsClaimThroughAnOutage(t *testing.T) {
+	for name, c := range map[string]struct {
+		outages []time.Duration // by zone
+		copies  int64
+	}{
+		"short outage":        {[]time.Duration{8 * time.Second, 8 * time.Second}, 1},
+		"medium outage":       {[]time.Duration{40 * time.Second, 40 * time.Second}, 1},
+		"long outage":         {[]time.Duration{305 * time.Second, 305 * time.Second}, 1},
+		"one zone is cut off": {[]time.Duration{time.Hour, 0}, 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer cancel()
+			store := memstore.New(1 << 30)
+			var copies atomic.Int64
+			var zones sync.WaitGroup
+			for i, outage := range c.outages {
+				zone := newCopier(flakyLink(store, outage, &copies), fmt.Sprint("z", i), func() bool { return true })
+				zones.Go(func() { zone.run(ctx, &artifactCopy{key: "a"}) })
+				synctest.Wait()
+			}
+			zones.Wait()
+			if _, err := store.Stat(t.Context(), "a"); err != nil || copies.Load() != c.copies {
+				t.Errorf("%s: %d copies have begun: %v", name, copies.Load(), err)
+			}
+		})
+	}
+}
+
 type countingStore struct {
 	objectstore.Store
 	requests int

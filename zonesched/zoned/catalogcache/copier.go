@@ -208,10 +208,10 @@ func (c *copier) attempt(ctx context.Context, a *artifactCopy, turn *claim, wait
 	var keeper sync.WaitGroup
 	keeper.Go(func() {
 		defer stop()
-		turn.keep(ctx, func() int64 {
+		turn.keep(ctx, func() (int64, bool) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			return a.copied
+			return a.copied, a.err != nil
 		})
 	})
 	err := c.deps.Fetch(ctx, a.key, report)
