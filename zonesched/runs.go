@@ -16,6 +16,9 @@ import (
 // keptRuns limits the versions of a function that have counts.
 const keptRuns = 4
 
+// slowRunFactor is the multiple of its expected run time from which a call has run unusually long.
+const slowRunFactor = 2
+
 // versionRuns has a function's counts, the most recently called version last.
 type versionRuns []countedVersion
 
@@ -83,8 +86,35 @@ func (z *zoneRuns) count(now time.Time, f *function, version uint64, inv *api.In
 }
 
 // countGivenUp counts a running call if its caller has left. A version that hangs shows no other symptom.
-func (c *call) countGivenUp(a *wire.Response) {
-	if c.asSeen(a).Code == api.CodeCanceled && !c.inv.Async && !c.inv.Batch {
+// Only the node knows how long the call has executed, so one that is being stopped counts at its completion.
+func (c *call) countGivenUp(now time.Time, a *wire.Response) {
+	if c.asSeen(a).Code != api.CodeCanceled || c.inv.Async || c.inv.Batch || c.run.node == nil {
+		return
+	}
+	if a.Timing.RunMs > 0 {
+		c.countIfSlow(now, a.Timing.RunMs)
+		return
+	}
+	for _, r := range c.run.node.running {
+		if r.id == c.inv.ID {
+			r.givenUp = c
+		}
+	}
+}
+
+// countStopped continues countGivenUp at the completion of a dispatch.
+func (r *running) countStopped(now time.Time, m *wire.Completion) {
+	if r.givenUp != nil {
+		r.givenUp.countIfSlow(now, m.RunMs)
+		r.givenUp = nil
+	}
+}
+
+// countIfSlow leaves out a call that has mostly waited for a slot, its code or a sandbox, unless it then ran unusually
+// long. Every version begins cold, while its baseline is warm.
+func (c *call) countIfSlow(now time.Time, runMs float64) {
+	waitedMs := max(ms(now.Sub(c.arrived))-runMs, 0)
+	if runMs > waitedMs || runMs > slowRunFactor*c.takesMs() {
 		c.fn.runs.of(c.version).GivenUp++
 	}
 }

@@ -3,8 +3,10 @@ package zonesched
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 )
 
 func TestCountsBelongToAVersionNotToItsNumber(t *testing.T) {
@@ -56,6 +58,34 @@ func TestOnlyStalledRetriesCount(t *testing.T) {
 		b.done("c", "a")
 		if runs := b.view().Runs("t/f").Runs; (len(runs) > 0) != stalled {
 			t.Errorf("stalled %t: %+v", stalled, runs)
+		}
+	}
+}
+
+func TestWhichDisconnectsCountForAVersion(t *testing.T) {
+	for name, c := range map[string]struct {
+		runMs, usualMs float64 // of a call that took 2 s in all
+		givenUp        uint64
+	}{
+		"still starting":        {0, 100, 0},
+		"just started":          {150, 100, 0},
+		"hangs after its start": {500, 100, 1},
+		"warm, and always slow": {1990, 3000, 1},
+	} {
+		b := newBed(t, nil)
+		b.z.fleet.fns["t/f"].runMs.add(c.usualMs)
+		b.node("a", 1, 1)
+		b.invoke("c", "f")
+		b.after(2 * time.Second)
+		b.step(&Event{Kind: EvCancel, ID: "c", Left: true})
+		for range 2 { // nodes repeat completions
+			b.done("c", "a", func(m *wire.Completion) {
+				m.Outcome = api.OutcomeCanceled
+				m.RunMs = c.runMs
+			})
+		}
+		if all := b.view().Runs("t/f"); all.RunsOf(1).GivenUp != c.givenUp {
+			t.Errorf("%s: %+v", name, all)
 		}
 	}
 }
