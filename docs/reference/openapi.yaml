@@ -742,8 +742,8 @@ paths:
           schema: {type: string, enum: ['1']}
         - name: limit
           in: query
-          description: The size of a page. A shorter page is the last one. By default, all functions are listed.
-          schema: {type: integer, minimum: 1}
+          description: The size of a page. A shorter page is the last one. The default, 0, lists all functions.
+          schema: {type: integer, minimum: 0}
         - name: after
           in: query
           description: The name of the previous page's last function; with `all`, as TENANT/NAME.

@@ -52,7 +52,9 @@ func (s *Functions) list(r *http.Request, c gateway.Caller) (any, error) {
 		return nil, fmt.Errorf("%w: only operators can list the functions of all tenants", gateway.ErrForbidden)
 	}
 	limit, err := httpio.CountParam(r, "limit", math.MaxInt, math.MaxInt)
-	if err != nil {
+	if r.URL.Query().Get("limit") == "0" {
+		limit = math.MaxInt
+	} else if err != nil {
 		return nil, err
 	}
 	after := r.URL.Query().Get("after")
