@@ -23,6 +23,8 @@ const (
 	// An edge site copies its ledgers to the hub once in copyInterval, after a burst of copyBurst rounds.
 	copyInterval = time.Minute
 	copyBurst    = 5
+	// recheckInterval is how often it compares all its ledgers with the hub's, which a restore may have set back.
+	recheckInterval = 24 * time.Hour
 )
 
 func (k *Keeper) sampleSite() {
@@ -78,9 +80,15 @@ func (k *Keeper) copyToHub() {
 	copied := map[string]string{} // digests by key
 	rounds := rate.NewLimiter(rate.Every(copyInterval), copyBurst)
 	var caughtUpIn meter.Month // a site's clock can jump to another month
+	checkedAt := time.Now()
 	tasks.Every(k.term, meter.SaveInterval, func() {
 		if rounds.Tokens() < 1 {
 			return
+		}
+		if time.Since(checkedAt) >= recheckInterval {
+			checkedAt = time.Now()
+			clear(copied)
+			caughtUpIn = ""
 		}
 		ctx, cancel := stall.WithTimeout(k.term, storeTimeout)
 		defer cancel()
