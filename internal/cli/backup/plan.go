@@ -110,7 +110,11 @@ func (r *restorePlan) compareObjects(ctx context.Context, all sites, ix *index,
 	}
 	for _, s := range all {
 		for _, i := range existing[s] {
-			if e := entries[[2]string{s.name, i.Key}]; e != nil && e.Digest == i.Digest {
+			e := entries[[2]string{s.name, i.Key}]
+			if e == nil && s != all.hub() { // sites keep working while the hub is lost
+				continue
+			}
+			if e != nil && e.Digest == i.Digest {
 				delete(r.objects, e)
 				r.same++
 			} else if !objectstore.IsArtifact(i.Key) && !objectstore.Expires(i.Key) { // these are deleted in time
