@@ -1,6 +1,11 @@
 package zonesched
 
-import "github.com/rubato-faas/rubato/api"
+import (
+	"slices"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
 
 // A call that waits for a GPU looks idle, and the GPU's memory is not measured. So on a node with
 // wire.Heartbeat.LimitAccelerator, each busy sandbox of such a function takes a whole slot. In a server, one call holds
@@ -74,7 +79,7 @@ func (n *node) assignSlots(h *holding) {
 
 // heldByServers reports whether other functions' servers may never release the slot or the memory that f waits for,
 // since new calls keep joining them.
-func (n *node) heldByServers(f *function) bool {
+func (n *node) heldByServers(now time.Time, f *function) bool {
 	var shares, memMB int
 	for _, r := range n.running {
 		if r.h == f.h || !r.h.hasServers() {
@@ -87,6 +92,15 @@ func (n *node) heldByServers(f *function) bool {
 	}
 	holdAccelerator := n.spec.limitsAccelerator && n.free() <= 0 && shares > 0
 	holdAllSlots := shares >= n.spec.slots*api.WholeSlot
-	holdMemory := n.spec.memMB-memMB < f.leastMB()
+	holdMemory := n.spec.memMB-memMB < f.leastMB() && n.drainsSoon(now)
 	return holdAccelerator || holdAllSlots || holdMemory
+}
+
+// drainsSoon reports whether n can be cleared without stalling its servers' visitors for long. Streams and long polls
+// may never complete, and the nested calls of a caller could not start on a node that is being cleared.
+func (n *node) drainsSoon(now time.Time) bool {
+	return !slices.ContainsFunc(n.running, func(r *running) bool {
+		isLong := now.Sub(r.start)+duration(n.fleet.restMs(now, r)) > minClearWait
+		return isLong || r.stream != nil || r.h.callerMB > 0
+	})
 }

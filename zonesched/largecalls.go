@@ -102,7 +102,7 @@ func (qu *queue) nodeToClear(now time.Time, c *call, left *int) (best *node, ms 
 			}
 			return waitMs == 0 || n.sandbox(c.fn.h).resident()
 		}
-		held := n.heldByServers(c.fn)
+		held := n.heldByServers(now, c.fn)
 		if n.fitsMemory(c.fn) && !held {
 			return true
 		}

@@ -15,7 +15,8 @@ import (
 //
 // Calls that overlap prove nothing, since an outage may have begun or ended while they ran. If a node was ejected
 // without that proof, one call is sent to it after step 2, as with a half-open circuit breaker. If that probe succeeds,
-// the ejection ends. Operators are told only of confirmed ejections.
+// the ejection ends. A probe without a verdict is repeated after minEjection. Operators are told only of confirmed
+// ejections.
 //
 // A node that fails only some calls would pass most probes. So an ejection is also confirmed if the node has been
 // ejected before, has stayed a suspect since, and has scattered failures instead of another burst.
@@ -25,7 +26,7 @@ const (
 	probePatience = 20
 	// burstFailures is the number of failures in a row that may have one passing cause.
 	burstFailures = 3
-	// probedEvidence remains when a probe succeeds. From there, only a whole burst reaches ejectEvidence at once.
+	// probedEvidence remains of a burst when a probe succeeds. From there, only another one reaches ejectEvidence at once.
 	probedEvidence = 3.5
 )
 
@@ -50,7 +51,9 @@ func (o *outlier) isConfirmedBy(n *node, failure failedCall) bool {
 
 // passProbe undoes an ejection, so that it does not prolong the next one.
 func (o *outlier) passProbe(dispatchedAt time.Time) {
-	o.evidence = probedEvidence
+	if o.failures >= burstFailures {
+		o.evidence = probedEvidence
+	}
 	o.ejection = 0
 	o.until = dispatchedAt
 }
@@ -63,7 +66,7 @@ func (fl *fleet) nodeToProbe(now time.Time, c *call) *node {
 	s := &c.fn.sick
 	for _, n := range s.avoided {
 		o := c.fn.outliers[n]
-		isDue := !o.confirmed && !o.probed && s.lastSuccess.contradicts(n, &o)
+		isDue := !o.confirmed && now.Sub(o.probedAt) >= minEjection && s.lastSuccess.contradicts(n, &o)
 		if !isDue || !n.health.usable(now) || !n.fits(c.fn) {
 			continue
 		}
@@ -92,7 +95,7 @@ func (z *Zone) probe(now time.Time, c *call, out []Action) (_ []Action, taken bo
 		return out, false
 	}
 	o := c.fn.outliers[n]
-	o.probed = true
+	o.probedAt = now
 	c.fn.outliers[n] = o
 	return z.take(now, c, candidate, record.Freed{By: record.ByProbe}, out), true
 }

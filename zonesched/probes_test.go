@@ -55,6 +55,10 @@ func TestOnlyOneCallProbesANode(t *testing.T) {
 	if got := w.run(10, succeeds); got["n0"] > 0 || len(w.view().FailingNodes()) > 0 {
 		t.Errorf("after a probe without a result, calls went to %v, and %v is blamed", got, w.view().FailingNodes())
 	}
+	w.pass(minEjection)
+	if got := w.run(10, result(throws).on("n0")); got["n0"] != 1 || w.view().FailingNodes()["n0"] != 1 {
+		t.Errorf("later, calls went to %v, and %v is blamed", got, w.view().FailingNodes())
+	}
 }
 
 func TestKeyLeavesItsStateForAProbeOnlyAsALastResort(t *testing.T) {

@@ -114,7 +114,9 @@ func (r *running) countStopped(now time.Time, m *wire.Completion) {
 // long. Every version begins cold, while its baseline is warm.
 func (c *call) countIfSlow(now time.Time, runMs float64) {
 	waitedMs := max(ms(now.Sub(c.arrived))-runMs, 0)
-	if runMs > waitedMs || runMs > slowRunFactor*c.takesMs() {
+	// Stopping a hung handler destroys its sandbox, so all calls of such a version are cold.
+	neverCompletes := c.fn.sick.successes == 0 && !c.fn.h.hasServers() && runMs > max(c.takesMs(), ms(minHang))
+	if runMs > waitedMs || runMs > slowRunFactor*c.takesMs() || neverCompletes {
 		c.fn.runs.of(c.version).GivenUp++
 	}
 }

@@ -67,10 +67,11 @@ func TestWhichDisconnectsCountForAVersion(t *testing.T) {
 		runMs, usualMs float64 // of a call that took 2 s in all
 		givenUp        uint64
 	}{
-		"still starting":        {0, 100, 0},
-		"just started":          {150, 100, 0},
-		"hangs after its start": {500, 100, 1},
-		"warm, and always slow": {1990, 3000, 1},
+		"still starting":         {0, 100, 0},
+		"just started":           {150, 100, 0},
+		"hangs after its start":  {500, 100, 1},
+		"always cold, and hangs": {900, 500, 1},
+		"warm, and always slow":  {1990, 3000, 1},
 	} {
 		b := newBed(t, nil)
 		b.z.fleet.fns["t/f"].runMs.add(c.usualMs)

@@ -107,8 +107,8 @@ func (n *node) chargeServers(h *holding) {
 		return
 	}
 	busy := max(starts, 1)
-	if s := n.sandbox(h); s != nil { // a server that has just come up may count twice until its first call completes
-		busy = max(starts+s.serversFor(calls-starts, s.whole().places), 1)
+	if s := n.sandbox(h); s != nil { // no sum: a start's server may be up already
+		busy = max(busy, s.serversFor(calls, s.whole().places))
 	}
 	carrier.vacantMB = busy*h.memMB - callsMB
 	n.load.vacantMB += carrier.vacantMB

@@ -90,11 +90,32 @@ func TestBusyServersKeepTheirMemoryUntilTheNodeIsCleared(t *testing.T) {
 			t.Fatalf("by use %v: %d MB are promised, %d rejections, calls in %v", byUse, got, w.rejections, w.in)
 		}
 		w.tickAfter(2 * minClearWait)
+		w.beginOf("site0", "short0")
+		w.beginOf("site1", "short1")
+		if w.in["short1"] == "" {
+			t.Fatalf("by use %v: a visitor waits for the end of long polls", byUse)
+		}
+		for _, id := range []string{"a", "b", "joins"} {
+			w.end(id)
+		}
+		w.tickAfter(time.Millisecond)
 		w.beginOf("site1", "late")
-		w.end("b")
+		w.end("short1")
 		if w.in["c"] == "" {
 			t.Errorf("by use %v: new calls keep the servers busy: %v", byUse, w.in)
 		}
+	}
+}
+
+func TestServerThatHasJustStartedCountsOnce(t *testing.T) {
+	w := newWired(t, 1, 2, server(50))
+	w.deploy("other", 100, 1)
+	w.begin("starts", "")
+	w.tickAfter(TickInterval)
+	w.begin("joins", "")
+	w.beginOther("x")
+	if w.in["x"] == "" {
+		t.Errorf("calls run in %v", w.in)
 	}
 }
 

@@ -90,7 +90,8 @@ type suspicion struct {
 	// failingSince is when the first of outlier.failures was reported, and crashedAt the last crash of a server.
 	failingSince, crashedAt time.Time
 	// These describe the last ejection: see probes.go and sickversions.go.
-	confirmed, probed, inherited bool
+	confirmed, inherited bool
+	probedAt             time.Time
 }
 
 // failedCall is what failedOn needs to know of a call. It is zero for a failed prewarm.
@@ -306,7 +307,7 @@ func (fl *fleet) eject(now time.Time, f *function, n *node) {
 	s, o := &f.sick, f.outliers[n]
 	o.eject(now)
 	o.successes = s.successes
-	o.probed = false
+	o.probedAt = time.Time{}
 	o.inherited = false
 	f.outliers[n] = o
 	s.blind++

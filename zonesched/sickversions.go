@@ -47,7 +47,6 @@ func (fl *fleet) inherit(f *function, ejections []ejection) {
 		o := e.outlier
 		o.suspicion = suspicion{
 			boot: o.boot, evidence: o.evidence, calls: o.calls, failed: o.failed, confirmed: o.confirmed, inherited: true,
-			probed: true, // a failed probe would count against the version's rollout
 		}
 		f.setOutlier(e.node, o)
 		if e.isActive {
