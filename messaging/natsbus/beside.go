@@ -28,6 +28,9 @@ func (b *Bus) ConnectBeside(cfg Config, log *slog.Logger) (*Bus, error) {
 // position is the server of a connection that another one follows.
 type position struct {
 	host string // as in its URL, with the port
+	// socket is the connection to that server. leftSilent: the one before it was given up as silent.
+	socket     *socket
+	leftSilent bool
 	// attempts counts those of the second connection to get there.
 	attempts atomic.Int32
 }
@@ -69,11 +72,13 @@ func (b *Bus) following(cfg *Config) ([]string, []nats.Option) {
 // connected runs after each handshake.
 func (b *Bus) connected(nc *nats.Conn) {
 	s := b.sockets.current.Load()
-	if s == nil { // there is no other server
+	if s == nil { // the server is in this process
 		return
 	}
 	s.established.Store(true)
-	b.position.Store(&position{host: hostOf(nc.ConnectedUrl())})
+	previous := b.position.Load()
+	leftSilent := previous != nil && previous.socket.silent.Load()
+	b.position.Store(&position{host: hostOf(nc.ConnectedUrl()), socket: s, leftSilent: leftSilent})
 	b.moveSecond()
 	if b.first != nil && b.first.position.Load().attempts.Load() == 0 { // that one has moved during this handshake
 		b.first.moveSecond()
@@ -88,6 +93,9 @@ func (b *Bus) moveSecond() {
 	}
 	own, other := b.sockets.current.Load(), second.sockets.current.Load()
 	if other.established.Load() && other.RemoteAddr().String() != own.RemoteAddr().String() {
+		if b.position.Load().leftSilent { // the second one's checks are too slow to know that yet
+			other.silent.Store(true)
+		}
 		other.abandon()
 	}
 }

@@ -133,6 +133,15 @@ func (c *Config) Validate() error {
 // leavesSilentServer reports whether SilenceTimeout applies.
 func (c *Config) leavesSilentServer() bool { return c.hasChoice() && c.SilenceTimeout > 0 }
 
+// silentAfter is how long a server may send nothing before it counts as silent. Without SilenceTimeout, that is longer
+// than the pause between two pings, and shorter than the two intervals after which the library may close the socket.
+func (c *Config) silentAfter() time.Duration {
+	if c.leavesSilentServer() {
+		return c.SilenceTimeout
+	}
+	return c.PingInterval + c.PingInterval/2
+}
+
 // pings returns how often the library pings, and how many pings may have no reply. More frequent pings do not shorten
 // the time after which that closes the connection.
 func (c *Config) pings() (interval time.Duration, outstanding int) {

@@ -34,9 +34,9 @@ type Bus struct {
 	cfg     Config
 	done    chan struct{} // closed when the connection is closed for good
 	denials denials
+	sockets sockets // unused with Config.InProcess
 
 	// These are only used if there are several servers.
-	sockets  sockets
 	position atomic.Pointer[position]
 	first    *Bus                // that this one follows, or nil; see ConnectBeside
 	second   atomic.Pointer[Bus] // that follows this one
@@ -82,7 +82,7 @@ func connect(cfg Config, log *slog.Logger, first *Bus) (*Bus, error) {
 	if cfg.hasChoice() && first == nil {
 		b.loops.Go(func() { b.followNearest(log) })
 	}
-	if cfg.leavesSilentServer() {
+	if cfg.InProcess == nil {
 		b.loops.Go(func() { b.watchSilence(log) })
 	}
 	return b, nil
@@ -92,7 +92,7 @@ func connect(cfg Config, log *slog.Logger, first *Bus) (*Bus, error) {
 func (b *Bus) choice() (urls []string, opts []nats.Option) {
 	switch {
 	case !b.cfg.hasChoice():
-		return b.cfg.URLs, nil
+		urls = b.cfg.URLs
 	case b.first != nil:
 		urls, opts = b.first.following(&b.cfg)
 	default:
