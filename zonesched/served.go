@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -18,10 +19,21 @@ import (
 //   - The call has never arrived, since the request was lost. It runs now.
 //
 // So the leader remembers the IDs and the responses of such calls for term.InheritFor, and a horizon for what it has
-// forgotten since. The same lookup discards a first copy that arrives after the second.
+// forgotten since. Two kinds of IDs stay for longer:
+//   - That of a call that was sent again. Its first copy may wait in a frozen server, and look like a new call when it
+//     arrives. The horizon cannot decide about first copies: it covers all calls of a gateway whose clock is behind.
+//   - One from a clock that is ahead. In the horizon, it would leave all lost requests in doubt until its time has
+//     come. So it stays known until then. The horizon is never clamped, since a forgotten call could run again.
 
 // maxKeptBytes limits the kept responses. Beyond it, the tenant with the most bytes loses its oldest one.
 const maxKeptBytes = 64 << 20
+
+const (
+	// An ID is ahead if its time is more than clockTolerance after the call's completion.
+	clockTolerance = 5 * time.Second
+	// maxAhead limits the IDs that are ahead. Beyond it, the earliest one enters the horizon.
+	maxAhead = 4096
+)
 
 // servedCalls are the calls of other schedulers that have completed here.
 type servedCalls struct {
@@ -29,10 +41,14 @@ type servedCalls struct {
 	// local are calls without a key from the zone's own gateways, and forwarded are those of other zones. The oldest
 	// are first.
 	local, forwarded []servedCall
-	known            map[callKey]bool // those in the lists that have no idempotency key
-	responses        *recent.Cache[callKey, *wire.Response]
-	// forgotten is by callKey.from. Only the cluster's zones can forward calls, which limits it.
+	// ahead are calls that have left those lists with an ID that is ahead. They have its time, and are sorted by it.
+	ahead     []servedCall
+	known     map[callKey]bool                 // those in the three lists that have no idempotency key
+	resent    *recent.Cache[callKey, struct{}] // calls without a key that have arrived as resumed ones
+	responses *recent.Cache[callKey, *wire.Response]
+	// These are by callKey.from. Only the cluster's zones can forward calls, which limits them.
 	forgotten map[string]forgottenCalls
+	horizons  map[string]callid.Horizon // of the calls that are no longer known
 }
 
 type callKey struct {
@@ -45,7 +61,7 @@ type servedCall struct {
 	at time.Time
 }
 
-// forgottenCalls describes the calls of one sender that have left their list.
+// forgottenCalls describes the calls of one sender that have left local or forwarded, so that HeldFor lacks them.
 type forgottenCalls struct {
 	horizon callid.Horizon
 	last    time.Time // when the latest of them completed
@@ -55,6 +71,8 @@ func newServedCalls(maxCalls int) servedCalls {
 	return servedCalls{
 		maxCalls: maxCalls, known: map[callKey]bool{}, forgotten: map[string]forgottenCalls{},
 		responses: recent.New[callKey, *wire.Response](term.InheritFor, maxKeptBytes),
+		resent:    recent.New[callKey, struct{}](recent.ResentTTL, recent.MaxResentBytes),
+		horizons:  map[string]callid.Horizon{},
 	}
 }
 
@@ -83,7 +101,7 @@ func (s *servedCalls) trim(now time.Time, list []servedCall) []servedCall {
 	for len(list) > 0 && (now.Sub(list[0].at) >= term.InheritFor || len(list) >= s.maxCalls) {
 		oldest := &list[0]
 		if s.known[oldest.callKey] {
-			delete(s.known, oldest.callKey)
+			s.retire(now, oldest)
 			horizon := max(s.forgotten[oldest.from].horizon, callid.HorizonOf(oldest.id))
 			s.forgotten[oldest.from] = forgottenCalls{horizon, oldest.at}
 		}
@@ -93,11 +111,47 @@ func (s *servedCalls) trim(now time.Time, list []servedCall) []servedCall {
 	return list
 }
 
+// retire forgets a call that leaves its list, unless its ID is ahead.
+func (s *servedCalls) retire(now time.Time, c *servedCall) {
+	idTime := time.UnixMilli(callid.TimeMs(c.id))
+	if idTime.Sub(c.at) <= clockTolerance {
+		s.forget(c.callKey)
+		return
+	}
+	i, _ := slices.BinarySearchFunc(s.ahead, idTime, func(e servedCall, t time.Time) int { return e.at.Compare(t) })
+	s.ahead = slices.Insert(s.ahead, i, servedCall{c.callKey, idTime})
+	s.trimAhead(now)
+}
+
+// trimAhead forgets the IDs that are by now as old as those of other forgotten calls, and those beyond maxAhead.
+func (s *servedCalls) trimAhead(now time.Time) {
+	for len(s.ahead) > 0 && (now.Sub(s.ahead[0].at) >= term.InheritFor || len(s.ahead) > maxAhead) {
+		s.forget(s.ahead[0].callKey)
+		s.ahead = s.ahead[1:]
+	}
+}
+
+// forget moves a known call into its sender's horizon.
+func (s *servedCalls) forget(key callKey) {
+	delete(s.known, key)
+	s.horizons[key.from] = max(s.horizons[key.from], callid.HorizonOf(key.id))
+}
+
 // expire frees memory.
 func (s *servedCalls) expire(now time.Time) {
 	s.local = s.trim(now, s.local)
 	s.forwarded = s.trim(now, s.forwarded)
+	s.trimAhead(now)
 	s.responses.Expire(now)
+	s.resent.Expire(now)
+}
+
+// noteResent remembers a call that arrives as a resumed one, if it must not run twice.
+func (s *servedCalls) noteResent(now time.Time, ev *Event) {
+	if inv := ev.Call; ev.Resumed && !inv.Retryable() {
+		key := callKey{inv.Forwarded, inv.ID}
+		s.resent.Put(now, inv.Tenant, key, struct{}{}, recent.StringBytes(key.from, key.id))
+	}
 }
 
 const lostResponseMessage = "the response to the call was lost; the call may or may not have run"
@@ -114,9 +168,11 @@ func (s *servedCalls) earlierResponse(now time.Time, ev *Event, fl *fleet) *wire
 	if a, kept := s.responses.Get(now, key); kept {
 		return new(*a)
 	}
-	forgotten, hasForgotten := s.forgotten[key.from]
-	mayBeForgotten := inv.MayHaveEnded && hasForgotten && forgotten.horizon.Covers(inv.ID) && !fl.term.Knows(inv.ID)
-	inDoubt := !inv.Retryable() && (s.known[key] || mayBeForgotten)
+	_, wasResent := s.resent.Get(now, key)
+	isLateFirstCopy := wasResent && !ev.Resumed
+	horizon, hasForgotten := s.horizons[key.from]
+	mayBeForgotten := inv.MayHaveEnded && hasForgotten && horizon.Covers(inv.ID) && !fl.term.Knows(inv.ID)
+	inDoubt := !inv.Retryable() && (s.known[key] || isLateFirstCopy || mayBeForgotten)
 	if !inDoubt {
 		return nil
 	}

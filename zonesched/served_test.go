@@ -13,14 +13,17 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/callid"
+	"github.com/rubato-faas/rubato/zonesched/internal/recent"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
 
 // newID returns an ID as a gateway makes it, and lets a millisecond pass.
 func (b *bed) newID() string {
 	b.after(time.Millisecond)
-	return strings.ToLower(ulid.MustNew(ulid.Timestamp(b.now), nil).String())
+	return idAt(b.now)
 }
+
+func idAt(t time.Time) string { return strings.ToLower(ulid.MustNew(ulid.Timestamp(t), nil).String()) }
 
 // serve runs a call of another scheduler to its end. from is its zone, or "" for this one.
 func (b *bed) serve(from, id string, result []byte) {
@@ -61,6 +64,59 @@ func TestCallWhoseResponseWasLostRunsOnce(t *testing.T) {
 		}
 		b.serve(from, b.newID(), nil) // a later one cannot have been forgotten
 	}
+}
+
+func TestLateFirstCopyIsDiscarded(t *testing.T) {
+	for _, from := range []string{"", "edge"} {
+		b := newBed(t, nil)
+		neverResent, id := b.newID(), b.newID()
+		b.serve(from, id, nil)
+		b.silence(recent.ResentTTL - time.Second)
+		b.node("n", 4, 4)
+		firstCopy := &api.Invocation{ID: id, Tenant: "t", Function: "f", Forwarded: from}
+		b.step(&Event{Kind: EvArrive, Remote: true, Call: firstCopy})
+		b.responded(id, api.CodeUnavailable)
+
+		b.step(&Event{Kind: EvArrive, Remote: true, Call: &api.Invocation{ID: neverResent, Tenant: "t", Function: "f"}})
+		b.ran(neverResent, "n")
+	}
+}
+
+func TestIDFromAClockThatIsAheadAffectsNoOtherCall(t *testing.T) {
+	b := newBed(t, nil)
+	ahead := []string{idAt(b.now.Add(3 * time.Hour)), idAt(b.now.Add(2 * time.Hour))}
+	for _, id := range ahead {
+		b.serve("", id, nil)
+	}
+	for _, wantAhead := range []int{2, 2, 1, 0} {
+		b.after(time.Hour)
+		lost := idAt(b.now.Add(-2 * time.Second))
+		b.silence(TickInterval)
+		b.serve("", lost, nil)
+		for _, id := range ahead {
+			b.sendAgain("", id)
+			b.responded(id, api.CodeUnavailable)
+		}
+		if got := len(b.z.served.ahead); got != wantAhead {
+			t.Errorf("%d IDs are kept, want %d", got, wantAhead)
+		}
+	}
+}
+
+func TestTooManyIDsThatAreAheadEnterTheHorizon(t *testing.T) {
+	b := newBed(t, nil)
+	first := b.now.Add(time.Hour)
+	for i := range maxAhead + 1 {
+		inv := &api.Invocation{ID: idAt(first.Add(time.Duration(i) * time.Millisecond))}
+		b.z.served.add(b.now, inv, &wire.Response{})
+	}
+	b.silence(term.InheritFor + TickInterval)
+	if got := len(b.z.served.known); got != maxAhead {
+		t.Errorf("%d IDs are kept", got)
+	}
+	b.node("n", 4, 4)
+	b.sendAgain("", idAt(first))
+	b.responded(idAt(first), api.CodeUnavailable)
 }
 
 func TestOtherZoneGetsNoKeptResponse(t *testing.T) {

@@ -25,6 +25,9 @@ type nestedRequests struct {
 	// it is still handing over.
 	active    map[nestedKey]api.Epoch
 	responses *recent.Cache[nestedKey, *wire.NestedResponse]
+	// resent has the requests about which their node has asked again, and whether they have completed. A frozen server
+	// can deliver a copy of them after their response has expired.
+	resent *recent.Cache[nestedKey, *bool]
 }
 
 type nestedKey struct{ node, id string }
@@ -33,6 +36,7 @@ func newNestedRequests() *nestedRequests {
 	return &nestedRequests{
 		active:    map[nestedKey]api.Epoch{},
 		responses: recent.New[nestedKey, *wire.NestedResponse](nestedTTL, maxNestedBytes),
+		resent:    recent.New[nestedKey, *bool](recent.ResentTTL, recent.MaxResentBytes),
 	}
 }
 
@@ -43,7 +47,9 @@ func (r *nestedRequests) begin(m *wire.NestedRequest, epoch api.Epoch) (isNew bo
 	key := nestedKey{m.Node, m.ID}
 	since, active := r.active[key]
 	_, completed := r.responses.Get(time.Now(), key)
-	if completed || active && since == epoch {
+	resentCompleted, wasResent := r.resent.Get(time.Now(), key)
+	isLateCopy := wasResent && *resentCompleted
+	if completed || isLateCopy || active && since == epoch {
 		return false
 	}
 	r.active[key] = epoch
@@ -61,15 +67,20 @@ func (r *nestedRequests) end(m *wire.NestedRequest, epoch api.Epoch, a *wire.Nes
 	if a != nil {
 		bytes := int(unsafe.Sizeof(*a)) + cap(a.Body.Data) + recent.HeaderBytes(a.Header) + recent.StringBytes(m.Node, m.ID)
 		r.responses.Put(time.Now(), m.Tenant, key, a, bytes)
+		if completed, wasResent := r.resent.Get(time.Now(), key); wasResent {
+			*completed = true
+		}
 	}
 }
 
-// find returns the kept response to a request, or else whether the request has certainly not arrived.
+// find returns the kept response to a request, or else whether the request has certainly not arrived within
+// nestedTTL. It notes the request as resent.
 func (r *nestedRequests) find(m *wire.NestedRequest) (kept *wire.NestedResponse, neverArrived bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	key, now := nestedKey{m.Node, m.ID}, time.Now()
 	kept, completed := r.responses.Get(now, key)
+	r.resent.Put(now, m.Tenant, key, new(completed), recent.StringBytes(m.Node, m.ID))
 	_, active := r.active[key]
 	mayBeEvicted := now.Sub(r.responses.LastEviction().At) < nestedTTL
 	return kept, !completed && !active && !mayBeEvicted
@@ -80,4 +91,5 @@ func (r *nestedRequests) expire() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.responses.Expire(time.Now())
+	r.resent.Expire(time.Now())
 }

@@ -10,6 +10,14 @@ import (
 	"unsafe"
 )
 
+// Limits of a cache with the IDs of requests that were sent again, by which a leader recognizes their late copies.
+const (
+	// ResentTTL exceeds the 15 minutes for which Linux retransmits.
+	ResentTTL = 20 * time.Minute
+	// MaxResentBytes is enough for about 70,000 IDs. The late copy of an evicted one runs its call again.
+	MaxResentBytes = 16 << 20
+)
+
 // Cache maps keys to values that expire. Make one with New.
 type Cache[K comparable, V any] struct {
 	ttl      time.Duration
