@@ -26,7 +26,7 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 	if !fresh {
 		free = n.free()
 	}
-	var lost []*running // calls that were lost when the node restarted; handled below, when its new state is known
+	var lost []*running // dispatches lost to the node's restart or shutdown; handled below, when its new state is known
 	if n.seq.boot != 0 && n.seq.boot != hb.Boot {
 		if !n.health.draining || len(n.running) > 0 {
 			n.previous.restarted = now
@@ -61,6 +61,7 @@ func (z *Zone) heartbeat(now time.Time, hb *wire.Heartbeat, out []Action) []Acti
 	}
 	if news.ours {
 		n.endLost(now, hb)
+		lost = append(lost, n.endUndelivered(now, hb)...)
 		if news.complete {
 			out = z.resend(now, n, hb, out)
 		}
@@ -300,6 +301,25 @@ func (n *node) endLost(now time.Time, hb *wire.Heartbeat) {
 			n.end(now, i)
 		}
 	}
+}
+
+// endUndelivered frees the slots of the dispatches that have crossed the report of a shutdown, and returns them. The
+// node rejects them if they arrive before it exits, and its next process does so by their Boot. So their calls can run
+// elsewhere at once. That is not true of a dispatch that was sent before, since the earlier copy may have run. hb must
+// have n's boot and this leader's epoch, or its SeenSeq counts other dispatches.
+func (n *node) endUndelivered(now time.Time, hb *wire.Heartbeat) (ended []*running) {
+	if !hb.ShuttingDown {
+		return nil
+	}
+	for _, r := range slices.Clone(n.running) {
+		isFirstCopy := r.run != nil && !r.resent && !r.adopted
+		if isFirstCopy && r.seq > hb.SeenSeq && !r.arrived(hb) {
+			r.undelivered = true
+			ended = append(ended, r)
+			n.end(now, slices.Index(n.running, r))
+		}
+	}
+	return ended
 }
 
 // seenTimeout is how long a node may take to see a dispatch. Until then, a report without it counts as older.

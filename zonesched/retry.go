@@ -135,6 +135,10 @@ func (z *Zone) lostRunning(now time.Time, n *node, lost []*running, why string, 
 			c.second = attempt{}
 			continue
 		}
+		if r.undelivered {
+			out = z.requeue(now, c, out)
+			continue
+		}
 		out = z.lost(now, c, why, out)
 	}
 	return out

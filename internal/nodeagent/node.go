@@ -281,6 +281,7 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		LimitAccelerator: n.cfg.ByUse && n.cfg.LimitAccelerator,
 		HTTP:             true, WantsHello: n.helloEpoch != n.epoch || n.epoch.IsZero(), Server: n.server,
 		LowMemory: now.Before(n.lowUntil), GVisor: n.cfg.GVisor, Restrictions: n.cfg.Restrictions,
+		ShuttingDown: n.draining,
 	}
 	for _, r := range n.order {
 		hb.Running = append(hb.Running, wire.RunningReport{

@@ -353,3 +353,13 @@ func TestNodeAnswersEachHelloOnce(t *testing.T) {
 		t.Error("the node does not ask for the hello of a leader that it knows from another message")
 	}
 }
+
+func TestOnlyAShutdownIsReportedAsOne(t *testing.T) {
+	b := newBed(t, nil)
+	for _, ev := range []Event{{Kind: EvService, Out: true}, {Kind: EvDrain}} {
+		b.step(ev)
+		if hb := b.n.Heartbeat(b.now); !hb.Draining || hb.ShuttingDown != (ev.Kind == EvDrain) {
+			t.Errorf("after %v: draining %v, shutting down %v", ev.Kind, hb.Draining, hb.ShuttingDown)
+		}
+	}
+}
