@@ -131,8 +131,10 @@ func TestIntegrationFaults(t *testing.T) {
 	if len(phases) > 0 {
 		tables = append(tables, sourceTable(phases))
 	}
-	if selected(dayFault) {
-		t.Run(dayFault, func(t *testing.T) { tables = append(tables, table(testMaintenanceDay(t))) })
+	for _, day := range dayLayouts {
+		if name := dayFault + "/" + day.name; selected(name) {
+			t.Run(name, func(t *testing.T) { tables = append(tables, table(testMaintenanceDay(t, day))) })
+		}
 	}
 	if selected(haproxyFault) {
 		t.Run(haproxyFault, testHomesBehindHAProxy)

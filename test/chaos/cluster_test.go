@@ -63,8 +63,8 @@ type options struct {
 	secrets bool   // the schedulers have a key for secrets
 	full    bool   // the first zone has more calls than slots, so it forwards some to the second one
 	homes   bool   // the two zones are siblings, with home zones
-	// day: a region with three servers, two zones and workers, whose load has all kinds of calls; see startDay.
-	day bool
+	// day: three servers and further machines, whose load has all kinds of calls; or nil.
+	day *dayLayout
 	// siblings is the number of zones of one region, each with one machine that runs "rubato site".
 	siblings int
 	// copies of the function share the calls, and each takes 0.3 s to start.
@@ -139,7 +139,7 @@ func newCluster(t *testing.T, o options) *cluster {
 		start = c.startEdge
 	case o.siblings > 0:
 		start = c.startSiblings
-	case o.day:
+	case o.day != nil:
 		start = c.startDay
 	case o.regions:
 		start = c.startRegions
@@ -340,7 +340,7 @@ func (c *cluster) deploy() error {
 			return err
 		}
 	}
-	if c.day {
+	if c.day != nil {
 		if err := c.deployVariants(); err != nil {
 			return err
 		}

@@ -26,40 +26,92 @@ import (
 
 const dayFault = "maintenance-day"
 
-// dayMachines are those of the region, with their roles. The first three are its servers. So each zone has a scheduler
-// with a server in its process, and one that reaches NATS over the network, like the workers.
-var dayMachines = []string{
-	"east-1:scheduler", "west-1:scheduler", "west-3:node",
-	"east-2:scheduler", "west-2:scheduler", "east-3:node", "east-4:node", "west-4:node",
+// dayLayout is a cluster with default settings. Each zone has a scheduler with a server in its process, and one that
+// reaches NATS over the network.
+type dayLayout struct {
+	name     string
+	zones    []string
+	machines []string // with their roles; the first dayServers are the servers
+	region   bool     // they form a region, beside a hub of one machine
+	// silence is longer than the other servers need to close their routes, and to elect leaders.
+	silence time.Duration
 }
 
 const dayServers = 3
 
-// startDay starts a hub of one machine, and a region with default settings.
+var dayLayouts = []*dayLayout{
+	{
+		name: "region", zones: []string{"east", "west"}, region: true, silence: 15 * time.Second,
+		machines: []string{
+			"east-1:scheduler", "west-1:scheduler", "west-3:node",
+			"east-2:scheduler", "west-2:scheduler", "east-3:node", "east-4:node", "west-4:node",
+		},
+	},
+	// Servers without sites rarely ping their clients. So one that returns still has the connections that they have
+	// given up, at a time when the leader no longer has the responses to their calls.
+	{
+		name: "plain", zones: []string{"main"}, silence: term.InheritFor + 3*time.Second,
+		machines: []string{
+			"main-1:scheduler", "main-3:node", "main-4:node", "main-2:scheduler", "main-5:node", "main-6:node",
+		},
+	},
+}
+
+// names returns those of all machines, the servers first.
+func (d *dayLayout) names() (names []string) {
+	for _, word := range d.machines {
+		name, _, _ := strings.Cut(word, ":")
+		names = append(names, name)
+	}
+	if d.region {
+		names = append(names, "hub")
+	}
+	return names
+}
+
+// workers returns the machines with a node whose names have a prefix.
+func (d *dayLayout) workers(prefix string) []string {
+	return slices.DeleteFunc(d.names(), func(name string) bool {
+		return !strings.HasPrefix(name, prefix) || !slices.Contains(d.machines, name+":node")
+	})
+}
+
+// initArgs returns the arguments of "rubato init".
+func (d *dayLayout) initArgs(hosts map[string]*machine) []string {
+	var words []string
+	for i, word := range d.machines {
+		if d.region {
+			zone, _, _ := strings.Cut(word, "-")
+			word = zone + "/" + word
+		}
+		words = append(words, word+"="+hosts[d.names()[i]].addr)
+	}
+	if d.region {
+		return []string{"hub=" + hosts["hub"].addr, "--region", "eu:" + strings.Join(words, ",")}
+	}
+	return append(words, "--servers", strings.Join(d.names()[:dayServers], ","))
+}
+
 func (c *cluster) startDay() error {
 	c.hosts = map[string]*machine{}
-	var words []string
-	for _, word := range append([]string{"hub"}, dayMachines...) {
-		m, err := newMachine(len(c.hosts))
+	for i, name := range c.day.names() {
+		m, err := newMachine(i)
 		if err != nil {
 			return err
 		}
-		name, _, _ := strings.Cut(word, ":")
-		zone, _, _ := strings.Cut(name, "-")
 		c.hosts[name] = m
-		words = append(words, zone+"/"+word+"="+m.addr)
 	}
-	if err := c.init("hub="+c.hosts["hub"].addr, "--region", "eu:"+strings.Join(words[1:], ",")); err != nil {
+	if err := c.init(c.day.initArgs(c.hosts)...); err != nil {
 		return err
 	}
-	for _, name := range []string{"east", "west"} {
+	for _, name := range c.day.zones {
 		trust, err := c.startZone(name, c.hosts[name+"-1"].addr, c.hosts[name+"-2"].addr)
 		if err != nil {
 			return err
 		}
 		c.trust = trust
 		z := c.zones[len(c.zones)-1]
-		for _, worker := range []string{name + "-3", name + "-4"} {
+		for _, worker := range c.day.workers(name) {
 			p := c.siteProcess(worker, c.hosts[worker].addr, trust)
 			p.ready = strings.Replace(p.ready, ":7070", ":7090", 1)
 			z.nodes = append(z.nodes, p)
@@ -68,8 +120,11 @@ func (c *cluster) startDay() error {
 			return err
 		}
 	}
-	c.nats = "tls://" + c.hosts["east-1"].addr + ":4222"
+	c.nats = "tls://" + c.hosts[c.day.names()[0]].addr + ":4222"
 	c.natsAuth = []nats.Option{nats.Secure(c.trust.Clone()), nats.UserCredentials(c.admin("admin.creds"))}
+	if !c.day.region {
+		return nil
+	}
 	c.hubServers = []*process{c.siteProcess("hub", c.hosts["hub"].addr, c.trust)}
 	return c.hubServers[0].start()
 }
@@ -157,46 +212,71 @@ func (c *cluster) awaitHealthy() error {
 	})
 }
 
-// testMaintenanceDay restarts every machine in turn, and then drops the packets of each server. It returns a row of
-// the table for each half.
-func testMaintenanceDay(t *testing.T) (rows []row) {
+// testMaintenanceDay restarts every machine under load, then the workers under a single caller, and then drops the
+// packets of each server. It returns a row of the table for each part.
+func testMaintenanceDay(t *testing.T, day *dayLayout) (rows []row) {
 	if !inside() {
 		needtest.Lacks(t, "only root may make networks")
 	}
-	c := newCluster(t, options{day: true, copies: rareFunctions})
+	c := newCluster(t, options{day: day, copies: rareFunctions})
 	l := startLoad(c, 50*time.Millisecond, time.Minute)
 	pause(10 * time.Second) // until the sandboxes are warm
-	var names []string
-	for _, word := range dayMachines {
-		names = append(names, word[:strings.Index(word, ":")])
-	}
-	for _, name := range append(names, "hub") {
-		must(t, c.awaitHealthy())
-		must(t, restart(l, nil, c.process(name)))
-	}
-	must(t, c.awaitHealthy())
-	v := finish(t, l)
-	if v.late+v.failed > 0 || 4*v.forwarded < v.keyed+v.other {
-		t.Errorf("%d of %d calls failed during the restarts, and %d went to their home zone",
-			v.late+v.failed, v.keyed+v.other, v.forwarded)
+	v := restartInTurn(t, l, day.names())
+	if day.region && 4*v.forwarded < v.keyed+v.other {
+		t.Errorf("only %d of %d calls went to their home zone", v.forwarded, v.keyed+v.other)
 	}
 	checkCallersRanOnce(t, l)
-	rows = append(rows, row{"maintenance day: every machine restarts", v})
+	title := "maintenance day, " + day.name + ": "
+	rows = append(rows, row{title + "every machine restarts", v})
+
+	v = restartInTurn(t, startSingleCaller(c), slices.Repeat(day.workers(""), idleRestarts))
+	rows = append(rows, row{title + "workers restart under a single caller", v})
 
 	l = startLoad(c, 50*time.Millisecond, time.Minute)
-	for _, name := range names[:dayServers] {
+	for _, name := range day.names()[:dayServers] {
 		pause(term.InheritFor) // the failures are independent of each other
 		must(t, silence(l, name))
 		must(t, c.awaitHealthy())
 	}
+	pause(day.silence) // TCP doubles its pauses, so it has retransmitted to the last server by then
 	v = finish(t, l)
 	checkCallersRanOnce(t, l)
 	checkOnlyTheirCallsFailed(t, l)
-	return append(rows, row{"maintenance day: each server's packets are dropped for 15 s", v})
+	title += fmt.Sprintf("each server's packets are dropped for %.0f s", day.silence.Seconds())
+	return append(rows, row{title, v})
 }
 
-// silenceFor is longer than the other servers need to close their routes, and to elect leaders.
-const silenceFor = 15 * time.Second
+// restartInTurn restarts machines gracefully, and then ends the load. No call may fail.
+func restartInTurn(t *testing.T, l *load, names []string) *verdict {
+	for _, name := range names {
+		must(t, l.c.awaitHealthy())
+		must(t, restart(l, nil, l.c.process(name)))
+	}
+	must(t, l.c.awaitHealthy())
+	v := finish(t, l)
+	if v.late+v.failed > 0 {
+		t.Errorf("%d of %d calls failed during the restarts", v.late+v.failed, v.keyed+v.other)
+	}
+	return v
+}
+
+// idleRestarts is how often each worker restarts under the single caller. Only some shutdowns cross a dispatch.
+const idleRestarts = 3
+
+// startSingleCaller makes one call of 1 ms after another, without a key. A node is then idle while a dispatch is on its
+// way, and an idle node exits at once.
+func startSingleCaller(c *cluster) *load {
+	ctx, cancel := context.WithCancel(context.Background())
+	l, z := &load{c: c, began: time.Now(), stop: cancel}, c.zones[0]
+	l.wg.Go(func() {
+		for n := 0; ctx.Err() == nil; n++ {
+			next := call{kind: plain, key: fmt.Sprint("single-", n), zone: z.name, work: time.Millisecond}
+			l.call(z, &next, 0)
+			l.calls = append(l.calls, next) // nobody reads them before the load has ended
+		}
+	})
+	return l
+}
 
 func silence(l *load, name string) error {
 	m := l.c.hosts[name]
@@ -204,7 +284,7 @@ func silence(l *load, name string) error {
 		return err
 	}
 	l.mark("cut "+name, "", name)
-	pause(silenceFor)
+	pause(l.c.day.silence)
 	return m.cut(false)
 }
 
@@ -235,7 +315,7 @@ func checkOnlyTheirCallsFailed(t *testing.T, l *load) {
 		own := slices.DeleteFunc(slices.Clone(runs), func(r run) bool {
 			return strings.TrimSuffix(r.key, "/caller") != c.key
 		})
-		if !slices.ContainsFunc(l.events, func(e event) bool { return c.usedMachineOf(&e, own) }) {
+		if !slices.ContainsFunc(l.events, func(e event) bool { return c.usedMachineOf(l.c.day, &e, own) }) {
 			t.Errorf("%s %s call %s at %s failed: %v; %s", c.kind, c.variant, c.key, c.gateway, c.err,
 				timeline(c, own, l.events))
 		}
@@ -243,9 +323,9 @@ func checkOnlyTheirCallsFailed(t *testing.T, l *load) {
 }
 
 // usedMachineOf reports whether the call's gateway or node was on a machine while that was silent.
-func (c *call) usedMachineOf(e *event, runs []run) bool {
-	overlaps := c.began.Before(e.at.Add(silenceFor+near)) && c.began.Add(c.took).After(e.at.Add(-reported))
-	hasNode := slices.Contains(dayMachines, e.node+":node")
+func (c *call) usedMachineOf(day *dayLayout, e *event, runs []run) bool {
+	overlaps := c.began.Before(e.at.Add(day.silence+near)) && c.began.Add(c.took).After(e.at.Add(-reported))
+	hasNode := slices.Contains(day.machines, e.node+":node")
 	ranThere := slices.ContainsFunc(runs, func(r run) bool { return r.node == e.node })
 	sentThere := hasNode && len(runs) == 0 && strings.Contains(c.err.Error(), "its node was lost")
 	// A nested call passes the gateway of its caller's leader.

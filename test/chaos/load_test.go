@@ -95,7 +95,7 @@ func (l *load) zone(ctx context.Context, z *zone) {
 		default:
 			c.work = 5 * time.Millisecond
 		}
-		if l.c.day {
+		if l.c.day != nil {
 			c.vary(n)
 		}
 		l.wg.Go(func() {
