@@ -92,6 +92,23 @@ func TestHealthyServerRaisesNoFalseAlarm(t *testing.T) {
 	}
 }
 
+// The model's backlogs show both signs at once. Each is enough.
+func TestEitherSignOfABacklogCounts(t *testing.T) {
+	for name, q := range map[string]sendQueue{
+		"it waits in a router":                   {queued: 100_000},
+		"the writer refills a small send buffer": {queued: 10_000, unsent: 5_000},
+	} {
+		var d detector
+		for range 2 * silenceChecks {
+			q.acked += 20_000
+			silent := d.check(false, q)
+			if silent {
+				t.Fatalf("%s: the server counts as silent", name)
+			}
+		}
+	}
+}
+
 func TestFailedServerIsFoundWithinTheTimeout(t *testing.T) {
 	for name, fail := range map[string]func(*uplink){
 		"cut during an upload": func(l *uplink) {
