@@ -117,7 +117,8 @@ func judge(calls []call, runs []run, events []event) *verdict {
 				v.remote = append(v.remote, c.took-c.work)
 			}
 		}
-		if n > 1 && slices.ContainsFunc(ran[c.key][:n-1], func(r run) bool { return !c.mayRunAgain(&r, events) }) {
+		extra := n - 1 - c.retriedCallers(ran[c.key+"/caller"], events)
+		if extra > 0 && slices.ContainsFunc(ran[c.key][:n-1], func(r run) bool { return !c.mayRunAgain(&r, events) }) {
 			v.twice++
 			broken("ran %d times", n)
 		}
@@ -167,6 +168,17 @@ func timeline(c *call, runs []run, events []event) string {
 		s += fmt.Sprintf(", ran on %s from %s to %s", r.node, after(r.began), after(r.ended))
 	}
 	return s
+}
+
+// retriedCallers counts the executions of a nested call's calling function that were rightly followed by another one.
+// Each execution makes a new nested call.
+func (c *call) retriedCallers(callers []run, events []event) (n int) {
+	for i := range len(callers) - 1 {
+		if c.mayRunAgain(&callers[i], events) {
+			n++
+		}
+	}
+	return n
 }
 
 // mayRunAgain reports whether the call may have another run after r.

@@ -115,3 +115,22 @@ func TestLatenciesByTimeAndZone(t *testing.T) {
 		t.Errorf("quantiles %d and %d, want 2 and 3", a, b)
 	}
 }
+
+func TestNestedCallRunsAgainOnlyWithItsCaller(t *testing.T) {
+	at := time.Unix(100, 0)
+	calls := []call{{kind: keyed, variant: nested, key: "k", result: "k"}}
+	callee, caller := run{key: "k", node: "b"}, run{key: "k/caller", node: "a"}
+	for name, c := range map[string]struct {
+		runs  []run
+		lost  string
+		twice int
+	}{
+		"its caller was lost":        {[]run{caller, callee, caller, callee}, "a", 0},
+		"another node was lost":      {[]run{caller, callee, caller, callee}, "c", 1},
+		"its caller was not retried": {[]run{caller, callee, callee}, "a", 1},
+	} {
+		if v := judge(calls, c.runs, []event{{node: c.lost, at: at}}); v.twice != c.twice {
+			t.Errorf("%s: %d ran twice, want %d", name, v.twice, c.twice)
+		}
+	}
+}
