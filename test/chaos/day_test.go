@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net"
 	"net/http"
 	"os/exec"
@@ -48,11 +49,12 @@ var dayLayouts = []*dayLayout{
 		},
 	},
 	// Servers without sites rarely ping their clients. So one that returns still has the connections that they have
-	// given up, at a time when the leader no longer has the responses to their calls.
+	// given up, at a time when the leader no longer has the responses to their calls. The leader's server comes last,
+	// since a new leader rejects late copies anyway.
 	{
 		name: "plain", zones: []string{"main"}, silence: term.InheritFor + 3*time.Second,
 		machines: []string{
-			"main-1:scheduler", "main-3:node", "main-4:node", "main-2:scheduler", "main-5:node", "main-6:node",
+			"main-3:node", "main-4:node", "main-1:scheduler", "main-2:scheduler", "main-5:node", "main-6:node",
 		},
 	},
 }
@@ -221,7 +223,7 @@ func testMaintenanceDay(t *testing.T, day *dayLayout) (rows []row) {
 	c := newCluster(t, options{day: day, copies: rareFunctions})
 	l := startLoad(c, 50*time.Millisecond, time.Minute)
 	pause(10 * time.Second) // until the sandboxes are warm
-	v := restartInTurn(t, l, day.names())
+	v := restartInTurn(t, l, slices.Values(day.names()))
 	if day.region && 4*v.forwarded < v.keyed+v.other {
 		t.Errorf("only %d of %d calls went to their home zone", v.forwarded, v.keyed+v.other)
 	}
@@ -229,7 +231,7 @@ func testMaintenanceDay(t *testing.T, day *dayLayout) (rows []row) {
 	title := "maintenance day, " + day.name + ": "
 	rows = append(rows, row{title + "every machine restarts", v})
 
-	v = restartInTurn(t, startSingleCaller(c), slices.Repeat(day.workers(""), idleRestarts))
+	v = restartInTurn(t, startSingleCaller(c), c.lastUsedNodes(t))
 	rows = append(rows, row{title + "workers restart under a single caller", v})
 
 	l = startLoad(c, 50*time.Millisecond, time.Minute)
@@ -247,12 +249,12 @@ func testMaintenanceDay(t *testing.T, day *dayLayout) (rows []row) {
 }
 
 // restartInTurn restarts machines gracefully, and then ends the load. No call may fail.
-func restartInTurn(t *testing.T, l *load, names []string) *verdict {
-	for _, name := range names {
-		must(t, l.c.awaitHealthy())
-		must(t, restart(l, nil, l.c.process(name)))
-	}
+func restartInTurn(t *testing.T, l *load, names iter.Seq[string]) *verdict {
 	must(t, l.c.awaitHealthy())
+	for name := range names {
+		must(t, restart(l, nil, l.c.process(name)))
+		must(t, l.c.awaitHealthy())
+	}
 	v := finish(t, l)
 	if v.late+v.failed > 0 {
 		t.Errorf("%d of %d calls failed during the restarts", v.late+v.failed, v.keyed+v.other)
@@ -260,8 +262,23 @@ func restartInTurn(t *testing.T, l *load, names []string) *verdict {
 	return v
 }
 
-// idleRestarts is how often each worker restarts under the single caller. Only some shutdowns cross a dispatch.
-const idleRestarts = 3
+// idleRestarts is how often the single caller's node restarts. Only some shutdowns cross a dispatch.
+const idleRestarts = 16
+
+// lastUsedNodes yields the node of the latest execution, idleRestarts times.
+func (c *cluster) lastUsedNodes(t *testing.T) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for range idleRestarts {
+			pause(time.Second) // until the caller has a warm sandbox again
+			runs, err := readLedger(c.ledger())
+			must(t, err)
+			more := yield(runs[len(runs)-1].node)
+			if !more {
+				return
+			}
+		}
+	}
+}
 
 // startSingleCaller makes one call of 1 ms after another, without a key. A node is then idle while a dispatch is on its
 // way, and an idle node exits at once.
@@ -278,14 +295,15 @@ func startSingleCaller(c *cluster) *load {
 	return l
 }
 
+// silence lets the bridge drop a machine's packets. Its link stays up, so its kernel notices nothing.
 func silence(l *load, name string) error {
 	m := l.c.hosts[name]
-	if err := m.cut(true); err != nil {
+	if err := ip("link set " + m.port + " nomaster"); err != nil {
 		return err
 	}
 	l.mark("cut "+name, "", name)
 	pause(l.c.day.silence)
-	return m.cut(false)
+	return ip("link set " + m.port + " master hub")
 }
 
 // checkCallersRanOnce checks the executions that have made nested calls, which judge does not know.

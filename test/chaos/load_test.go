@@ -4,6 +4,7 @@ package chaos
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -295,14 +296,14 @@ func (l *load) result(c *call) {
 
 // readLedger reads what package ledger has written.
 func readLedger(file string) ([]run, error) {
-	f, err := os.Open(file)
+	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }()
+	text = text[:bytes.LastIndexByte(text, '\n')+1] // a function may be writing the last line
 	var runs []run
 	open := map[string]int{} // by key and process
-	for lines := bufio.NewScanner(f); lines.Scan(); {
+	for lines := bufio.NewScanner(bytes.NewReader(text)); lines.Scan(); {
 		var what, key, home string
 		var pid int
 		var nano int64
