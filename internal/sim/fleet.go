@@ -415,6 +415,9 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 		return // it hangs until it is stopped
 	}
 	run, load := l.timesMs(requestOf(call.Payload), call.InputBytes()+objectOf(call).Bytes+call.PayBytes, z)
+	if first := f.cfg.Functions[fn].FirstCall; first > 0 {
+		run += n.sandbox(box).firstCallMs(f.loop.now, ms(int64(first)), n.speed[l.kernel])
+	}
 	if l.state.Keep > 0 && call.Affinity != "" {
 		speed := n.speed[l.kernel]
 		run += speed * ms(n.sandbox(box).use(call.Affinity, l.state.Keep, f.loop.now, ns(load/speed)))

@@ -47,6 +47,8 @@ type sandbox struct {
 	keys []heldKey // the most recent one last
 	// ranMs and downloadMs are decaying sums over its calls that read from S3.
 	ranMs, downloadMs float64
+	// loadedAt is when Function.FirstCall completes; 0 before the first call.
+	loadedAt int64
 }
 
 // heldKey is a key whose state a sandbox has, or is loading until ready.
