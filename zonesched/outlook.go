@@ -122,13 +122,15 @@ type StoredHistory struct {
 	Function string        `json:"function"`
 	Minutes  reuse.History `json:"minutes"`
 	StartMs  float64       `json:"start_ms"`
+	// FirstMs is how much longer the first call of a sandbox runs.
+	FirstMs float64 `json:"first_ms,omitempty"`
 }
 
 // Histories returns a copy of the call histories, and a number that changes whenever they do.
 func (in *Inspector) Histories() (all []StoredHistory, version uint64) {
 	all = make([]StoredHistory, 0, len(in.forecasts.tracked))
 	for _, f := range in.forecasts.tracked {
-		all = append(all, StoredHistory{f.id, f.outlook.history, f.restartMs()})
+		all = append(all, StoredHistory{f.id, f.outlook.history, f.restartMs(), f.firstCalls.extraMs})
 	}
 	return all, in.forecasts.version
 }
@@ -143,6 +145,9 @@ func (fc *forecasts) restoreHistories(all []StoredHistory) {
 		}
 		f.outlook.history.Merge(&h.Minutes)
 		fc.changed(f)
+		if f.firstCalls.first.n == 0 && h.FirstMs > 0 {
+			f.firstCalls.extraMs = min(h.FirstMs, ms(f.spec.Timeout))
+		}
 		if f.coldMs.n == 0 && h.StartMs > 0 {
 			f.coldMs.add(min(h.StartMs, ms(f.spec.Timeout)))
 		}

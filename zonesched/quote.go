@@ -82,7 +82,7 @@ func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 		execMs = p.runMs * q.ratio
 	}
 	if !r.warm(now, q.atEdge) {
-		q.startMs = p.startMs / float64(max(c.fn.waiting(), 1))
+		q.startMs = (p.startMs + c.firstMs()) / float64(max(c.fn.waiting(), 1))
 	}
 	if q.atEdge {
 		q.startMs *= min(q.ratio, 1)

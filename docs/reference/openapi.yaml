@@ -4217,6 +4217,7 @@ components:
           type: string
           description: 'State of the function there: `none`, `fetched`, `prepared`, `warm` or `busy`.'
         missing_bytes: {type: integer, format: int64, description: Inputs and hinted objects that the node lacks.}
+        first_ms: {type: number, description: The part of `exec_ms` for a sandbox's first call.}
         lacks_key: {type: boolean, description: The sandbox lacks the state of the affinity key.}
         estimate: {type: string, description: As in `X-Estimate`.}
         start_ms: {type: number, description: Wait for a slot.}

@@ -56,3 +56,15 @@ func longestIdle(among []*sandboxState, keep *sandboxState) (found *sandboxState
 	}
 	return found
 }
+
+// leastUseful is longestIdle for the sandboxes of one version. If first calls are slow, it prefers an unused one.
+func leastUseful(among []*sandboxState, keep *sandboxState) *sandboxState {
+	if !slices.ContainsFunc(among, func(s *sandboxState) bool { return s.slowFirst }) {
+		return longestIdle(among, keep)
+	}
+	unused := slices.DeleteFunc(slices.Clone(among), func(s *sandboxState) bool { return s.used })
+	if s := longestIdle(unused, keep); s != nil {
+		return s
+	}
+	return longestIdle(among, keep)
+}

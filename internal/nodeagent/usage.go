@@ -93,7 +93,7 @@ func (n *Node) evictWhile(short func() bool, named []string, keep *sandboxState,
 	for short() {
 		var s *sandboxState
 		for ; s == nil && len(named) > 0; named = named[1:] {
-			s = longestIdle(n.pool.byFunction[named[0]], keep)
+			s = leastUseful(n.pool.byFunction[named[0]], keep)
 		}
 		if s == nil {
 			s = longestIdle(n.pool.all, keep)

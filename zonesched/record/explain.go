@@ -141,6 +141,8 @@ func drawback(free, best *Candidate) string {
 		return "without the model loaded"
 	case free.Sandbox != warm && best.Sandbox == warm:
 		return "cold"
+	case free.FirstMs > best.FirstMs:
+		return "before its slow first call"
 	case free.LacksKey && !best.LacksKey:
 		return "without the affinity key's state"
 	case free.Missing > best.Missing && free.hinted:
@@ -323,6 +325,9 @@ func (d *Decision) explainEnd(t *text) {
 // String describes a candidate.
 func (k *Candidate) String() string {
 	s := fmt.Sprintf("%s (%s", k.Node, sandboxText(k.Sandbox, k.model))
+	if k.FirstMs > 0 {
+		s += fmt.Sprintf(", %.0f ms more for a first call", k.FirstMs)
+	}
 	if k.LacksKey {
 		s += ", without the affinity key's state"
 	}

@@ -23,6 +23,7 @@ type Candidate struct {
 	Sandbox  string  `json:"sandbox"`
 	Missing  int64   `json:"missing_bytes"`
 	LacksKey bool    `json:"lacks_key,omitempty"` // see policy.Candidate
+	FirstMs  float64 `json:"first_ms,omitempty"`  // see policy.Candidate
 	Estimate string  `json:"estimate"`
 	// ExpectedMs is the predicted latency. In 8 of 10 cases the real time is from LowMs to HighMs.
 	// HindsightMs is the time as it is known after the end of the call, and Hindsight says from where.
@@ -43,7 +44,7 @@ func CandidateOf(node string, k *policy.Candidate, costMs float64) Candidate {
 	c := Candidate{
 		Node: node, Free: k.Free, Cost: k.Cost(), CostMs: costMs, UpperMs: Finite(k.Est.UpperMs),
 		Sandbox: k.Sandbox.String(), Missing: k.MissingBytes, LacksKey: k.LacksKey, Estimate: k.Est.Source.String(),
-		node: k.Node, sandbox: k.Sandbox,
+		FirstMs: k.FirstMs, node: k.Node, sandbox: k.Sandbox,
 	}
 	before, times := k.StartMs+k.LinkMs, math.Exp(interval*math.Min(k.Est.Sigma, mostSpread))
 	c.ExpectedMs, c.LowMs, c.HighMs = before+c.ExecMs, before+c.ExecMs/times, before+c.ExecMs*times
