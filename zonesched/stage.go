@@ -206,6 +206,7 @@ func (s *stage) result(now time.Time, m *wire.Completion) {
 	case s.view.State != zoneview.StageStarting, m == nil:
 	case m.Outcome == api.OutcomeOK:
 		s.view.Started++
+		s.view.Warning = cmp.Or(s.view.Warning, m.Message)
 	case m.Outcome == api.OutcomeCrash, m.Outcome == api.OutcomeFunctionError, m.Outcome == api.OutcomeTimeout:
 		s.view = zoneview.Stage{State: zoneview.StageFailed, Reason: m.Message, Node: m.Node, Output: string(m.Result)}
 	default: // the node is the cause, and another attempt may succeed

@@ -51,7 +51,7 @@ func TestOnlyAVersionThatStartsReplacesTheOldOne(t *testing.T) {
 	})
 	expect(3, "was not deployed, because it did not start on node", append(deploy, "--env", "OK=")...)
 	expect(0, "shop      2", append(deploy, "--env", "OK=2")...)
-	// As gunicorn does if its workers cannot load the application.
+	// It accepts a connection, and only then fails to load.
 	expect(3, "exited right after it had begun to listen", "deploy", "shop", shop, "--command", "./server --exit")
 	stop()
 	caller.Wait()
@@ -61,6 +61,8 @@ func TestOnlyAVersionThatStartsReplacesTheOldOne(t *testing.T) {
 	}
 
 	expect(0, "shop      4", append(deploy, "--env", "OK=", "--no-check")...)
+	expect(0, "accepted no connection in time", "deploy", "slow", shop, "--command", "./server --hang",
+		"--run-timeout", "1s")
 	expect(0, "not tested: two versions cannot listen", append(deploy, "--network", "host", "--port", "1")...)
 	expect(0, "not tested: zone nowhere: ", append(deploy, "--port", "0", "--only-zone", "nowhere")...)
 }

@@ -144,6 +144,8 @@ type Server interface {
 	// Accepts waits until the server has taken a connection from its listen queue, or ctx is done. It sends no request.
 	// false means only that this is unknown.
 	Accepts(ctx context.Context) bool
+	// Overdue reports whether the server counts as started only because it still loaded at the timeout.
+	Overdue() bool
 }
 
 // Metered is a Sandbox that reports its resource usage.

@@ -251,6 +251,12 @@ func (c *startCheck) untested() []string {
 		failures = append(failures, zoneError{zone, errors.New(c.views[zone].Reason)})
 	}
 	warnings := warnOfZones("the new version does not start", failures)
+	for _, zone := range slices.Sorted(maps.Keys(c.views)) {
+		if why := c.views[zone].Warning; why != "" {
+			warnings = append(warnings, fmt.Sprintf("the new version was not fully tested in zone %s: %s", zone, why))
+			break
+		}
+	}
 	slow := c.unfinished(func(zone string) bool { return c.f.MinWarm > 0 || zone == c.zones.own })
 	if slow != "" {
 		warnings = append(warnings, "the new version was not tested everywhere: "+slow)

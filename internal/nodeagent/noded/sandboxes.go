@@ -80,6 +80,9 @@ func (s *sandboxes) start(id uint64, run *wire.Run) {
 			ev.Took = usage.CPUTime
 		}
 		if err == nil && run.Staged && fn.Web != nil {
+			if server, ok := sb.(sandbox.Server); ok && server.Overdue() {
+				ev.Warning = "its server had opened its port, but accepted no connection in time"
+			}
 			upAt := time.Now()
 			err = settle(s.loop.ctx, sb, run.FastCheck)
 			ev.Watched = time.Since(upAt)

@@ -20,8 +20,8 @@ const (
 	settleTimeout = 10 * time.Second
 )
 
-// settle waits until a staged web server has finished its start, and fails if it exits. Servers like gunicorn listen
-// first, and load the application afterwards. Only a request could tell for certain, and a staged version gets none.
+// settle waits until a staged web server has finished its start, and fails if it exits. Some servers accept
+// connections while they still load. Only a request could tell for certain, and a staged version gets none.
 // With fast, it also ends when the server accepts a connection, which gunicorn leaves to a worker that has loaded.
 func settle(ctx context.Context, sb sandbox.Sandbox, fast bool) error {
 	m, ok := sb.(sandbox.Metered)

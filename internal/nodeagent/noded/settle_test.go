@@ -39,6 +39,7 @@ func (s mortalServer) Usage() (sandbox.Usage, error) {
 }
 
 func (s mortalServer) Accepts(context.Context) bool { return s.accepts }
+func (s mortalServer) Overdue() bool                { return !s.accepts }
 
 func TestFirstVersionOfAServerMustStayUp(t *testing.T) {
 	for _, tc := range []struct {
@@ -60,6 +61,9 @@ func TestFirstVersionOfAServerMustStayUp(t *testing.T) {
 			c := b.completion("check")
 			if c.InitMs >= float64(settleIdle.Milliseconds()) {
 				t.Errorf("%+v: the start of %v ms includes the wait for an exit", tc, c.InitMs)
+			}
+			if warns := c.Message != ""; c.Outcome == api.OutcomeOK && warns == tc.accepts {
+				t.Errorf("%+v: warning %q", tc, c.Message)
 			}
 			if c.Outcome != tc.want {
 				t.Errorf("%+v: %v %s", tc, c.Outcome, c.Message)

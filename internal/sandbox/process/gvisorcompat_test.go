@@ -305,3 +305,5 @@ func usageAfter(b *testing.B, s sandbox.Sandbox, calls int) sandbox.Usage {
 	}
 	return u
 }
+
+func TestCompatGVisorServerStartsWhenItAccepts(t *testing.T) { startsWhenItAccepts(t, inGVisor(t)) }

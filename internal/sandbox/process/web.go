@@ -27,7 +27,8 @@ const (
 // webServer is the sandbox of a web server: calls are requests to it.
 type webServer struct {
 	concurrent
-	proxy *webproxy.Proxy
+	proxy   *webproxy.Proxy
+	overdue bool
 }
 
 var (
@@ -47,13 +48,24 @@ func (s *webServer) dial(ctx context.Context) (net.Conn, error) { return s.liste
 func (s *webServer) awaitListen(ctx context.Context) error {
 	look, noted := time.NewTicker(portsInterval), ""
 	defer look.Stop()
+	loadsFirst := s.fn.Web.Command == "" && s.fn.Interpreter != "" // the built-in servers
+	listened := false
 	for pause := connectInterval / 16; ; pause = min(pause*5/4, connectInterval) {
-		if c, err := s.dial(ctx); err == nil {
-			return c.Close()
+		c, err := s.dial(ctx)
+		if err == nil {
+			resetsEmpty := listened // and still listens
+			if loadsFirst || resetsEmpty {
+				return c.Close()
+			}
+			listened = true
+			started := s.awaitAccept(ctx, c)
+			if started {
+				return nil
+			}
 		}
 		select {
 		case <-s.group.exited:
-			return fmt.Errorf("%w (it exited before it listened on port %d)", s.crashError(), s.port)
+			return fmt.Errorf("%w (it exited before it accepted a connection on port %d)", s.crashError(), s.port)
 		case <-time.After(pause):
 		case <-look.C:
 			if noted == "" {
