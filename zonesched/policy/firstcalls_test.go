@@ -14,7 +14,7 @@ func TestWhichWaitsPayForAFirstCall(t *testing.T) {
 		"a waiting call":     {Candidate{FirstMs: 100}, 5, 10},
 		"saturated cores":    {Candidate{FirstMs: 100, ContentionMs: 200}, 0, 10},
 		"no load":            {Candidate{}, 0, 0},
-		"a load in progress": {Candidate{FirstMs: 100, Starting: true}, 0, 0},
+		"a load in progress": {Candidate{FirstMs: 100, Starting: true}, 0, 20},
 		"an eviction":        {Candidate{FirstMs: 100, EvictMs: 1}, 0, 0},
 	} {
 		call := Call{WaitedMs: c.waitedMs, AvoidableMs: 10, OwedMs: 20, DeadlineMs: math.Inf(1)}
