@@ -45,17 +45,18 @@ RACE ?=
 COMPUTING = ./internal/sim/... ./internal/bench ./learner ./zonesched ./internal/nodeagent ./api/... ./coordinator \
 	./coordinator/catalog ./internal/base/conf ./internal/lint ./zonesched/activity ./zonesched/baseline \
 	./zonesched/breaker ./zonesched/policy ./zonesched/schedule ./internal/setting ./internal/cli/manifest \
-	./internal/cli/importer ./internal/switchback
+	./internal/cli/importer ./internal/switchback ./test/randomzones
 # The tests of these packages start clusters or many processes, or simulate for long. The slowest come first.
 # make test runs only their tests in QUICK, and make integration all others.
 LONG = $(PROGRAMS) $(CLUSTERS) $(SIMULATIONS)
 PROGRAMS = ./test/layouts ./test/e2e ./cmd/rubato ./test/releases ./internal/cli/backup ./internal/bench
 CLUSTERS = ./internal/daemons ./internal/sandbox/process ./internal/daemons/allinone ./internal/daemons/servers \
 	./internal/daemons/servers/fsck
-SIMULATIONS = ./internal/sim/disasters ./internal/sim ./internal/sim/scenario ./internal/sim/experiments
+SIMULATIONS = ./internal/sim/disasters ./internal/sim ./internal/sim/scenario ./internal/sim/experiments \
+	./test/randomzones
 QUICK = TestProcessesServeCalls TestLeaderKilledUnderLoad TestScripts TestCommandReference TestConformance \
 	TestPython TestNode TestPeakWithTemporaryFiles TestDecisionsStayAsTheyWere TestEveryCallIsAnsweredOnce \
-	TestShippedScenarios TestScenariosAreStrict TestRubatoIsNotBehindInBasics
+	TestShippedScenarios TestScenariosAreStrict TestRubatoIsNotBehindInBasics TestRandomZones
 QUICK_NAMES = ($(subst $() ,|,$(QUICK)))
 QUICK_PACKAGES = $(dir $(shell grep -lE '^func $(QUICK_NAMES)\b' $(LONG:=/*_test.go)))
 # The packages with the most concurrency, slowest first. make ci tests only these with the race detector.
@@ -224,6 +225,13 @@ experiments-short: $(BIN)/rubato-experiments ## the same in a short form, pages 
 ablation: ## turn off each rule of the decision in turn, and print what it gains (1 to 2 hours on two cores)
 	$(GO) build -buildvcs=false -tags ablation -o $(BIN)/ablation ./cmd/ablation
 	$(BIN)/ablation $(ABLATION_FLAGS)
+
+.PHONY: random-zones
+ZONES = 1-200
+random-zones: ## Rubato and six rivals in random zones (10 minutes; ZONES=1-20, SHOW=17, BASE=another/bin/rubato)
+	@$(GO) test -c -o $(BIN)/random-zones ./test/randomzones
+	@GOGC=400 $(BIN)/random-zones -test.run TestRandomZones -zones '$(ZONES)' -show '$(or $(SHOW),0)' \
+		-base '$(abspath $(BASE))' $(if $(RIVALS),-rivals)
 
 e2e: ## the end-to-end tests only: real processes, real failures
 	$(TEST) $(RACE) ./test/e2e

@@ -420,7 +420,11 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 	}
 	if l.state.Keep > 0 && call.Affinity != "" {
 		speed := n.speed[l.kernel]
-		run += speed * ms(n.sandbox(box).use(call.Affinity, l.state.Keep, f.loop.now, ns(load/speed)))
+		wait := n.sandbox(box).use(call.Affinity, l.state.Keep, f.loop.now, ns(load/speed))
+		if l.state.Lock {
+			wait = n.sandbox(box).lock(f.loop.now, wait, ns(run/speed))
+		}
+		run += speed * ms(wait)
 	}
 	w := work{
 		left: run, what: doExec, kernel: l.kernel, cores: l.cores(), fn: fn, serial: serial, sandbox: box,

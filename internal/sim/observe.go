@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched"
 )
 
 // Generated is a call with its ground truth: what it takes to make the same call outside the simulator.
@@ -52,4 +53,10 @@ func (w *World) Speed(zone, node int, k Kernel, at time.Duration) float64 {
 		}
 	}
 	return speed
+}
+
+// IdleWaits returns the calls of a zone that now wait beside an idle node.
+func (w *World) IdleWaits(zone int) []zonesched.IdleWait {
+	s := w.shards[zone]
+	return s.core.Inspect().IdleWaits(s.clock())
 }

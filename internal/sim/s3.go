@@ -105,12 +105,12 @@ func (f *fleet) readS3(n *node, call *api.Invocation, w work) {
 		e := n.s3[o.Key]
 		if e == nil {
 			e, w.s3.use = &s3Entry{}, api.S3Use{Misses: 1, DownloadedBytes: o.Bytes}
-			f.hardware.transfer(n, work{left: float64(o.Bytes), what: doS3, key: o.Key, done: func() {
+			f.download(n, work{left: float64(o.Bytes), what: doS3, key: o.Key, done: func() {
 				e.complete = true
 				for _, reader := range e.readers {
 					reader()
 				}
-			}})
+			}}, nil)
 		}
 		if f.cache(n, o, e, false); e.complete {
 			compute()

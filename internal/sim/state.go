@@ -16,6 +16,8 @@ type State struct {
 	Keep int
 	// Load is added to the run time if the sandbox lacks the call's key. It has the call's noise.
 	Load time.Duration
+	// Lock makes the calls in a sandbox run one at a time, once their state is loaded. Loads overlap.
+	Lock bool
 }
 
 func (s State) validate() error {
@@ -41,10 +43,11 @@ func (s State) missShare(rank api.KeyRank) float64 {
 
 // sandbox is a sandbox that runs or starts.
 type sandbox struct {
-	id   uint64
-	of   *truth
-	up   bool
-	keys []heldKey // the most recent one last
+	id    uint64
+	of    *truth
+	up    bool
+	keys  []heldKey // the most recent one last
+	turns []turn    // in order
 	// ranMs and downloadMs are decaying sums over its calls that read from S3.
 	ranMs, downloadMs float64
 	// loadedAt is when Function.FirstCall completes; 0 before the first call.
@@ -69,4 +72,18 @@ func (b *sandbox) use(key string, keep int, now, load int64) int64 {
 	}
 	b.keys = append(b.keys, held)
 	return max(held.ready-now, 0)
+}
+
+// turn is the time in which one call holds State.Lock.
+type turn struct{ from, until int64 }
+
+// lock gives a call the first free turn of run ns after its wait for a load, and returns its whole wait.
+func (b *sandbox) lock(now, wait, run int64) int64 {
+	b.turns = slices.DeleteFunc(b.turns, func(t turn) bool { return t.until <= now })
+	from, i := now+wait, 0
+	for ; i < len(b.turns) && from+run > b.turns[i].from; i++ {
+		from = max(from, b.turns[i].until)
+	}
+	b.turns = slices.Insert(b.turns, i, turn{from, from + run})
+	return from - now
 }

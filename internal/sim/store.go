@@ -13,7 +13,7 @@ import (
 
 // store carries a zone's downloads if they depend on each other: through Zone.StoreMbps or Zone.Peers. It advances them
 // in fixed steps. Each gets an equal part of its node's link and of its source's, or a max-min fair part of the store.
-// A receiver never overtakes its source. The ordinary link of a node then only carries S3 traffic.
+// A receiver never overtakes its source. The ordinary link of a node then only carries uploads to S3.
 type store struct {
 	mbps      float64
 	peers     bool
@@ -43,7 +43,7 @@ const storeStep = 5 * time.Millisecond
 
 func bytesPerStep(mbps float64) float64 { return cmp.Or(mbps, 1e9) * 1e6 / 8 * storeStep.Seconds() }
 
-// download begins to fetch an input or an artifact. source may be nil.
+// download begins to fetch an input, an S3 object or an artifact. source may be nil.
 func (f *fleet) download(n *node, w work, source *wire.Peer) {
 	w.bytes, w.began = w.left, f.loop.now
 	if f.store.mbps == 0 && !f.store.peers {

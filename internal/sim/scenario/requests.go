@@ -32,6 +32,7 @@ type Number struct {
 type State struct {
 	Keep int      `yaml:"keep"`
 	Load Duration `yaml:"load"`
+	Lock bool     `yaml:"lock"`
 }
 
 // routes returns the function's routes, with run times multiplied by vary.

@@ -1,0 +1,4 @@
+// Package randomzones judges the scheduling rule on workloads that nobody chose. It has only tests: they draw plausible
+// zones from seeds, simulate each under Rubato and its rivals, and report where Rubato loses. `make random-zones` runs
+// them, and docs/evidence/random-zones.md has the method. All times are virtual.
+package randomzones

@@ -1,0 +1,154 @@
+package randomzones
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/rubato-faas/rubato/internal/sim/scenario"
+	"github.com/rubato-faas/rubato/internal/testkit/progtest"
+	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
+)
+
+var (
+	zonesFlag = flag.String("zones", "", "seeds of the zones, such as 1-200,305 (default: a few; new ones in make soak)")
+	showFlag  = flag.Uint64("show", 0, "print this zone as a scenario file, and run nothing")
+	baseFlag  = flag.String("base", "", "another build of the program rubato, whose rule replaces the rivals")
+	rivalFlag = flag.Bool("rivals", false, "with -base: compare with that build's rivals instead of its rule")
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if *showFlag > 0 {
+		fmt.Print(draw(*showFlag).yaml(false))
+		return
+	}
+	os.Exit(progtest.Main(m))
+}
+
+func parseSeeds(text string) (seeds []uint64, _ error) {
+	const maxRange = 100_000
+	for part := range strings.SplitSeq(text, ",") {
+		from, to, _ := strings.Cut(part, "-")
+		first, firstErr := strconv.ParseUint(from, 10, 32)
+		last, lastErr := strconv.ParseUint(cmp.Or(to, from), 10, 32)
+		if firstErr != nil || lastErr != nil || first == 0 || last < first || last-first >= maxRange {
+			return nil, fmt.Errorf("zones %q: want seeds from 1, such as 1-200,305", text)
+		}
+		for seed := first; seed <= last; seed++ {
+			seeds = append(seeds, seed)
+		}
+	}
+	return seeds, nil
+}
+
+// allowedLosses is the share of confirmed losses that passes. It leaves room for the chance of new seeds.
+const allowedLosses = 0.08
+
+func TestRandomZones(t *testing.T) {
+	first := 1e6 + rand.IntN(1e9)
+	zones := cmp.Or(*zonesFlag, soaktest.Pick("1-5", fmt.Sprint(first, "-", first+199)))
+	seeds, err := parseSeeds(zones)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other, contenders := build(thisBuild), rivals
+	if *baseFlag != "" {
+		other, err = otherBuild(*baseFlag, filepath.Join(os.TempDir(), "rubato-random-zones"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !*rivalFlag {
+			contenders = []contender{rubato}
+		}
+	}
+	verdicts := make([]*verdict, len(seeds))
+	var running errgroup.Group
+	running.SetLimit(runtime.GOMAXPROCS(0))
+	for i, seed := range seeds {
+		running.Go(func() error {
+			v, err := judge(t.Context(), draw(seed), other, contenders)
+			switch {
+			case errors.Is(err, errOtherBuild):
+				fmt.Printf("zone %d is left out: %v\n", seed, err)
+			case err != nil:
+				t.Errorf("zone %d: %v", seed, err)
+			default:
+				verdicts[i] = v
+			}
+			return nil
+		})
+		if (i+1)%20 == 0 {
+			fmt.Fprintf(os.Stderr, "%d of %d zones\n", i+1, len(seeds))
+		}
+	}
+	_ = running.Wait() // each zone has reported its own error
+	verdicts = slices.DeleteFunc(verdicts, func(v *verdict) bool { return v == nil })
+	losses := report(os.Stdout, verdicts)
+	if len(verdicts) == 0 || float64(len(losses)) > allowedLosses*float64(len(verdicts)) {
+		t.Errorf("%d losses in %d zones; repeat with: make random-zones ZONES=%s", len(losses), len(verdicts), zones)
+	}
+}
+
+func TestZonesAreValidAndRepeat(t *testing.T) {
+	for seed := range uint64(100) {
+		text := draw(seed).yaml(false)
+		if _, err := scenario.Read(strings.NewReader(text)); err != nil || text != draw(seed).yaml(false) {
+			t.Fatalf("zone %d: %v\n%s", seed, err, text)
+		}
+	}
+}
+
+func TestProgramGivesTheSameOutcome(t *testing.T) {
+	program, err := otherBuild(progtest.Rubato(t), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the second outcome is cached
+		v, err := judge(t.Context(), draw(1), program, []contender{rubato})
+		if err != nil || math.Abs(v.best.ratio()-1) > 1e-9 {
+			t.Fatalf("got %+v, %v", v, err)
+		}
+	}
+}
+
+func TestWaitBeyondThePolicysLimitIsFound(t *testing.T) {
+	z := draw(1)
+	z.has["by-use"] = false
+	z.groups = []group{{count: 1, share: 1, run: 10, memoryMB: 128, held: 0.5, cores: 1, concurrency: 1}}
+	z.rate, z.warmup = 1, 10
+	for limit, want := range map[time.Duration]error{time.Second: errIdle, 20 * time.Second: nil} {
+		_, err := thisBuild(t.Context(), z, contender{policy: "fixed-delay=10s", maxDelay: limit}, 1)
+		if !errors.Is(err, want) {
+			t.Errorf("with a limit of %v: %v", limit, err)
+		}
+	}
+}
+
+func TestOnlyALossThatRepeatsIsConfirmed(t *testing.T) {
+	takes := func(bySeed [3]float64) build {
+		return func(_ context.Context, _ *zone, _ contender, seed uint64) (outcome, error) {
+			return outcome{MeanMs: bySeed[seed-1]}, nil
+		}
+	}
+	for own, want := range map[[3]float64]float64{{9, 2, 8}: 4, {1, 9, 9}: 0, {9, 1, 9}: 0, {9, 2, 0.5}: 0} {
+		d := duel{zone: draw(1), own: outcome{MeanMs: own[0]}, other: outcome{MeanMs: 1}}
+		if err := d.confirm(t.Context(), takes(own), takes([3]float64{1, 1, 1})); err != nil || d.confirmed != want {
+			t.Errorf("%v: confirmed %v, %v", own, d.confirmed, err)
+		}
+	}
+}

@@ -1,0 +1,29 @@
+package zonesched
+
+import "time"
+
+// IdleWait is a call that waits although a node that suits it runs nothing.
+type IdleWait struct {
+	Call, Node string
+	Waited     time.Duration
+	// IsChosen: its policy has seen a free candidate, and prefers to wait.
+	IsChosen bool
+}
+
+// IdleWaits returns all such pairs of a call and a node, except where a concurrency limit, a download or avoidance
+// holds the call. It is for tests of the zone's accounting, so it ignores what the zone has counted of slots and memory.
+func (in *Inspector) IdleWaits(now time.Time) (all []IdleWait) {
+	for _, n := range in.fleet.nodes {
+		if len(n.running) > 0 || !n.health.serves() {
+			continue
+		}
+		for _, c := range in.queue.waiting {
+			suits := n.fits(c.fn) && n.spec.memMB >= c.fn.leastMB() && !c.fn.spec.SingleServer
+			isHeld := c.skips(n) || n.needsDownload(now, c.fn, n.sandbox(c.fn.h))
+			if suits && !isHeld {
+				all = append(all, IdleWait{c.inv.ID, n.name, now.Sub(c.arrived), c.fallback != nil})
+			}
+		}
+	}
+	return all
+}
