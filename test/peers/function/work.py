@@ -27,9 +27,13 @@ def download(path):
         return response.read()
 
 
+def new_model():
+    return {"weights": b"m" * MODEL_BYTES}
+
+
 def load_model(key):
     download("/models/" + key)
-    return {"weights": b"m" * MODEL_BYTES}
+    return new_model()
 
 
 @functools.cache
@@ -48,12 +52,13 @@ def cached_model(key):
             if key in models:
                 models.move_to_end(key)
                 return models[key]
-        model = load_model(key)
+        download("/models/" + key)
+        # Concurrent loads, and calls that still refer to a dropped model, must not exceed the process's memory.
         with cache_lock:
-            models[key] = model
-            if len(models) > MODELS_PER_PROCESS:
-                models.popitem(last=False)
-        return model
+            if len(models) == MODELS_PER_PROCESS:
+                models.popitem(last=False)[1].clear()
+            models[key] = new_model()
+            return models[key]
 
 
 def compute(job, _state):
