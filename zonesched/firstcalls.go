@@ -74,7 +74,7 @@ func (c *call) learnFirst(m *wire.Completion) {
 	if !succeeded || c.affinity != 0 || f.model != "" || c.version != f.spec.Version {
 		return
 	}
-	if f.h.hasServers() && len(c.inv.Hints) > 0 && m.S3.DownloadedBytes > 0 {
+	if f.h.hasServers() && len(c.inv.Hints) > 0 && (m.S3.DownloadedBytes > 0 || m.DownloadMs > 0) {
 		return // a server's run time includes the download, and new servers are where caches are cold
 	}
 	wasKnown := fc.extraMs > 0
@@ -112,7 +112,7 @@ func (c *call) firstPartMs(m *wire.Completion) float64 {
 	if m.Turn == wire.TurnLater || c.firstMs() == 0 || c.fn.runMs.v == 0 {
 		return 0
 	}
-	return max(m.RunMs-c.fn.runMs.v, 0)
+	return max(sampleOf(m).RunMs-c.fn.runMs.v, 0)
 }
 
 // discountFirst turns that part of a sample into a stall, which the predictor leaves to the zone.

@@ -2,8 +2,11 @@ package zonesched
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
@@ -24,8 +27,8 @@ func TestHotKeySpreadsOnlyIfItsHitsSlowEachOtherDown(t *testing.T) {
 		w.call("k")
 		hits := &w.z.fleet.fns["t/f"].hits
 		*hits = hitTimes{}
-		hits.add(0, 10)
-		hits.add(2, 10+2*perPeerMs)
+		hits.add(hitPeers{}, 10)
+		hits.add(hitPeers{sameKey: 2}, 10+2*perPeerMs)
 		for i := range 150 { // together, they take longer than a start and a load
 			w.begin(fmt.Sprint("hit", i), "k")
 		}
@@ -83,5 +86,55 @@ func TestCallWaitsForItsKeyInAServerThatReportsNoFreePlace(t *testing.T) {
 	w.end("first")
 	if w.in["second"] != home || w.starts != 1 {
 		t.Errorf("the call left %s: %v", home, w.in)
+	}
+}
+
+func TestOnlyTheLoaderMakesOtherCallsMiss(t *testing.T) {
+	w := newWired(t, 1, 1, server(8))
+	w.call("")
+	w.begin("loads", "k")
+	w.begin("waits", "k")
+	w.end("loads")
+	if _, rank := w.call("k"); rank != 1 {
+		t.Errorf("rank %d after the load", rank)
+	}
+}
+
+func TestQueueInAServerIsNoRunTime(t *testing.T) {
+	for besideMs, want := range map[time.Duration]float64{200: 100, 110: 110} {
+		for _, key := range []string{"k", "other"} {
+			w := newWired(t, 1, 1, server(8))
+			w.call("k")
+			w.call("other")
+			w.begin("alone", "k")
+			w.endAfter("alone", 100*time.Millisecond, api.OutcomeOK)
+			w.begin("peer", key)
+			for _, id := range []string{"teaches", "beside"} {
+				w.begin(id, "k")
+				w.endAfter(id, besideMs*time.Millisecond, api.OutcomeOK)
+			}
+			if got := w.samples[len(w.samples)-1].RunMs; got != want {
+				t.Errorf("%d ms beside a call of %s teach %v ms", besideMs, key, got)
+			}
+		}
+	}
+}
+
+func TestShortQueuesAddUpToACopyOfTheKey(t *testing.T) {
+	for perPeerMs, wantCopies := range map[float64]int{10: 1, 100: 2} {
+		w := newWired(t, 2, 1, server(8))
+		w.call("k")
+		w.begin("0", "k")
+		for i := range 40 { // each call overlaps with one other
+			w.z.fleet.fns["t/f"].hits = hitTimes{alone: ewma{v: 100, n: 1}, perPeer: ewma{v: perPeerMs, n: 1}}
+			w.begin(fmt.Sprint(i+1), "k")
+			w.end(fmt.Sprint(i))
+			if i == 0 {
+				w.toZone(&Event{Kind: EvPrewarm, ID: "t/f", Count: 1})
+			}
+		}
+		if copies := slices.Compact(slices.Sorted(maps.Values(w.in))); len(copies) != wantCopies {
+			t.Errorf("if a peer adds %v ms, the key is in %v", perPeerMs, copies)
+		}
 	}
 }

@@ -53,15 +53,17 @@ func (n *node) measureLink(now time.Time, r *running, m *wire.Completion) {
 	if m.Start == api.SandboxNone { // the artifact's time is part of the start
 		bytes -= r.run.Fn.ArtifactBytes
 	}
-	if len(r.run.Call.Hints) == 0 || r.run.Fn.CallsPerSandbox() > 1 || m.Streams { // their time is part of the run
+	inFetchMs := len(r.run.Call.Hints) > 0 && r.run.Fn.CallsPerSandbox() == 1 && !m.Streams
+	if !inFetchMs && m.DownloadMs == 0 { // their time is not known
 		bytes -= m.S3.DownloadedBytes
 	}
-	if bytes < api.LocalityBytes || m.FetchMs <= 0 {
+	tookMs := m.FetchMs + m.DownloadMs
+	if bytes < api.LocalityBytes || tookMs <= 0 {
 		return
 	}
 	shared := r.sharedLink || !r.downloads
-	n.link.speed.add(now, float64(bytes), m.FetchMs, shared)
-	n.fleet.linkSpeed.add(now, float64(bytes), m.FetchMs, shared)
+	n.link.speed.add(now, float64(bytes), tookMs, shared)
+	n.fleet.linkSpeed.add(now, float64(bytes), tookMs, shared)
 	n.updateLink(now)
 }
 

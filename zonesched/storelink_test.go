@@ -2,9 +2,11 @@ package zonesched
 
 import (
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/nodeagent"
 )
 
 // read dispatches a call that names an object without its size.
@@ -69,6 +71,24 @@ func TestASlowLinkIsTriedAgain(t *testing.T) {
 		b.after(slowLinkTTL)
 		if n.updateLink(b.now); n.spec.linkMbps != want {
 			t.Errorf("%v Mbit/s, want %v", n.spec.linkMbps, want)
+		}
+	}
+}
+
+func TestServersDownloadMeasuresTheLink(t *testing.T) {
+	// A node of 0.9.0 does not report the time.
+	for download, wantMbps := range map[time.Duration]float64{800 * time.Millisecond: 10, 0: 0} {
+		w := newWired(t, 1, 1, server(8))
+		w.call("")
+		w.arrive(api.Invocation{Hints: []api.Object{{Key: api.S3Key("t", "store", "bucket", "a"), Bytes: 1e6}}})
+		w.toNode("n0", nodeagent.Event{
+			Kind: nodeagent.EvExecuted, ID: "c", Sandbox: 1, Took: time.Second, Download: download,
+			S3: api.S3Use{Misses: 1, DownloadedBytes: 1e6},
+		})
+		mbps, learnedMs := w.z.fleet.byName["n0"].spec.linkMbps, w.samples[len(w.samples)-1].RunMs
+		reportedMs := find(w.acts, ActRespond, "c").Response.Timing.RunMs
+		if mbps != wantMbps || learnedMs != 1000-ms(download) || reportedMs != 1000 {
+			t.Errorf("%v: %v Mbit/s, a run of %v ms is learned, and %v reported", download, mbps, learnedMs, reportedMs)
 		}
 	}
 }

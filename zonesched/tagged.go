@@ -97,9 +97,11 @@ func (fl *fleet) assign(now time.Time, c *call, n *node, r *running) uint32 {
 	free, _ := n.sandboxesFor(c, s, &last)
 	c.peers = c.runningHits(n, free.box)
 	r.tagged, r.key, r.rank = free.box, c.affinity, free.rank
+	r.loadsKey = r.rank > c.key.holds
 	for _, o := range n.running { // a call beside the one that loads its key's state is no hit
-		if o.tagged == r.tagged && o.tagged != nil && o.key == r.key && o.rank > c.key.holds {
+		if o.tagged == r.tagged && o.tagged != nil && o.key == r.key && o.loadsKey {
 			r.rank = o.rank
+			r.loadsKey = false
 		}
 	}
 	if r.tagged == nil {
@@ -111,7 +113,7 @@ func (fl *fleet) assign(now time.Time, c *call, n *node, r *running) uint32 {
 		r.tagged.serve(now, c.affinity)
 		delayMs := 0.0
 		if r.rank <= c.key.holds {
-			delayMs = last.delayAt(now) + c.delayMs
+			delayMs = last.delayAt(now) + c.delayMs + c.fn.hits.lossMs(c.peers)
 		}
 		fl.affine.ran(now, c.affinity, n.index, r.tagged.tag, delayMs)
 	}

@@ -105,7 +105,8 @@ func likelyLatestStart(c *Call, cand *Candidate) float64 {
 
 // due reports whether a call that needs a start or a fetch comes before calls that need none:
 //
-//	WaitedMs > ServedMs + min(margin, 4 * DelayMax), with fairShare = Slots / Functions
+//	WaitedMs > ServedMs + min(margin, limit), with fairShare = Slots / Functions
+//	limit  = 4 * DelayMax, or with DelayGrows StartPart * execution if that is more
 //	margin = +Inf                                           if it has fairShare sandboxes, and needs no more
 //	         StartPart * (execution + evicted) / fairShare  if it evicts or fetches, which evicts others in turn
 //	         execution / 4                                  otherwise: the sandbox stays, so its start is paid once
@@ -122,7 +123,11 @@ func (p *Rubato) due(c *Call, cand *Candidate) bool {
 	case (cand.MissingBytes > 0 || evictedMs > 0) && rule.On(rule.DueEviction):
 		needMs = StartPart * (execMs + evictedMs) / fairShare
 	}
-	return c.WaitedMs > c.ServedMs+math.Min(needMs, 4*p.cfg.MaxDelayMs(c))
+	limitMs := 4 * p.cfg.MaxDelayMs(c)
+	if StartPart*execMs > limitMs && p.cfg.limitsGrow() {
+		limitMs = max(limitMs, min(StartPart*execMs, Ms(maxGrownDelay)))
+	}
+	return c.WaitedMs > c.ServedMs+math.Min(needMs, limitMs)
 }
 
 // MostRank implements Ranker.

@@ -417,6 +417,30 @@ func TestTheDefaultDelayGrowsWithTheStart(t *testing.T) {
 	}
 }
 
+func TestLimitsGrowOnlyWithTheDefaults(t *testing.T) {
+	for cfg, grows := range map[Config]bool{
+		DefaultConfig():                           true,
+		{DelayMax: defaultDelayMax}:               false,
+		{DelayMax: time.Second, DelayGrows: true}: false,
+	} {
+		p, call := NewRubato(cfg), unbound()
+		call.WaitedMs = 9000
+		start, load := timed(0, 0, 5000, none), timed(0, 0, 5000, warm)
+		start.Est.SetupMs, load.LoadMs = 4990, 4990
+		for _, free := range []Candidate{start, load} {
+			if ch := p.Decide(&call, []Candidate{free, timed(1, 500, 10, warm)}, rng()); (ch.Verb == Delay) != grows {
+				t.Errorf("%+v: verb %d after 9 s", cfg, ch.Verb)
+			}
+		}
+		call.StartTurn, call.Sandboxes = true, 100
+		early := p.due(&call, &start)
+		call.WaitedMs = 41_000
+		if late := p.due(&call, &start); early == grows || !late {
+			t.Errorf("%+v: due after 9 s: %v, after eight executions: %v", cfg, early, late)
+		}
+	}
+}
+
 func TestEqualCostsGoToTheNearerNode(t *testing.T) {
 	p := &Rubato{cfg: DefaultConfig()}
 	for range 20 {
