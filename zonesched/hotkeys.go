@@ -87,8 +87,8 @@ func (c *call) sameKeyMs(now time.Time, n *node, b *tagged, last *affinity) floa
 		return float64(hits.sameKey) * c.key.hitMs
 	}
 	lossMs := c.fn.hits.lossMs(hits)
-	if lossMs > 0 && hits.sameKey > 0 && rule.On(rule.KeyCopy) {
-		lossMs += min(last.delayAt(now)/copyKeyAfter, c.key.savesMs)
+	if lossMs > 0 && hits.sameKey > 0 && c.key.savesMs > 0 && rule.On(rule.KeyCopy) {
+		lossMs += last.delayAt(now) / copyKeyAfter
 	}
 	return lossMs
 }

@@ -78,6 +78,18 @@ func (n *node) updateLink(now time.Time) {
 	}
 }
 
+// assumedMbps is the speed of links until the zone has measured one; the predictor assumes the same. If downloads did
+// not count until then, all would crowd into the first web server, and none would complete to be measured.
+const assumedMbps = 1000
+
+// linkWorkMs is how long a call of f needs n's whole link, if n lacks missing bytes of its inputs.
+func (n *node) linkWorkMs(f *function, from api.SandboxState, missing int64) float64 {
+	if n.spec.linkMbps <= 0 {
+		return float64(missing) * 8 / (assumedMbps * 1000)
+	}
+	return n.spec.transferMs(f.fetchBytes(from, missing))
+}
+
 // beginDownload counts r among the users of the link.
 func (l *storeLink) beginDownload(r *running) {
 	for _, j := range l.jobs {
@@ -115,5 +127,5 @@ func (n *node) planDownload(c *call, r *running) {
 			bytes, r.fetches = bytes+lacks, append(r.fetches, o.key)
 		}
 	}
-	r.fetchMs = n.spec.transferMs(c.fn.fetchBytes(r.from, bytes))
+	r.fetchMs = n.linkWorkMs(c.fn, r.from, bytes)
 }

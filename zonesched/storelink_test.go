@@ -92,3 +92,17 @@ func TestServersDownloadMeasuresTheLink(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyLargeDownloadsSpreadBeforeALinkIsMeasured(t *testing.T) {
+	for bytes, wantStarts := range map[int64]int{1e6: 1, 200e6: 2} {
+		w := newWired(t, 2, 1, server(8))
+		w.call("")
+		for _, id := range []string{"a", "b", "c"} {
+			hints := []api.Object{{Key: api.S3Key("t", "store", "bucket", id), Bytes: bytes}}
+			w.toZone(&Event{Kind: EvArrive, Call: &api.Invocation{ID: id, Tenant: "t", Function: "f", Hints: hints}})
+		}
+		if w.starts != wantStarts {
+			t.Errorf("objects of %d bytes are read in %v", bytes, w.in)
+		}
+	}
+}
