@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"go/ast"
 	"go/types"
+	"maps"
+	"path"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -60,5 +64,30 @@ func TestTheCheckOfZoneCanFail(t *testing.T) {
 		if got := zoneMethods([]*file{f}); len(got) != want {
 			t.Errorf("%.60q: %q, want %d problems", source, got, want)
 		}
+	}
+}
+
+func TestDesignMapsEveryFileOfTheZone(t *testing.T) { checkTree(t, unmappedFiles) }
+
+// unmappedFiles returns the source files of zonesched that the section "Files" of its design lacks.
+func unmappedFiles(all tree) (problems []string) {
+	_, section, _ := strings.Cut(all["zonesched/DESIGN.md"], "\n## Files\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, file := range slices.Sorted(maps.Keys(all)) {
+		name, isGo := strings.CutSuffix(path.Base(file), ".go")
+		if !isGo || path.Dir(file) != "zonesched" || strings.HasSuffix(name, "_test") {
+			continue
+		}
+		if !regexp.MustCompile(`[|,] ` + name + `(,| \|\n)`).MatchString(section) {
+			problems = append(problems, file+": add it to the map of files in zonesched/DESIGN.md")
+		}
+	}
+	return problems
+}
+
+func TestTheCheckOfTheMapCanFail(t *testing.T) {
+	all := tree{"zonesched/DESIGN.md": "\n## Files\n| b | a, ab |\n", "zonesched/a.go": "", "zonesched/b.go": ""}
+	if got := unmappedFiles(all); len(got) != 1 || !strings.HasPrefix(got[0], "zonesched/b.go") {
+		t.Errorf("got %q", got)
 	}
 }
