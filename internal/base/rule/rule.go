@@ -42,8 +42,6 @@ const (
 const (
 	PaidPrewarm     Rule = "paid-prewarm"
 	PrewarmWhenIdle Rule = "prewarm-when-idle"
-	PrewarmForData  Rule = "prewarm-for-data"
-	FillsMemory     Rule = "fills-memory"
 	CPUBound        Rule = "cpu-bound"
 	FasterNode      Rule = "faster-node"
 	KeyGrowth       Rule = "key-growth"
@@ -73,7 +71,7 @@ func All() []Rule {
 		Wait, Threshold, QueueForStart, DelayGrows, DeadlineUnderWay, MissesLess, MissesAnyway, DeferEviction,
 		EvictWhenIdle, Explore, FilledCores, CachedInput, RareCall,
 		ResponseRatio, SharedCold, Credit, Urgency, FullZone, WarmAsGood, Due, DueFairShare, DueEviction, ClearNode,
-		PaidPrewarm, PrewarmWhenIdle, PrewarmForData, FillsMemory, CPUBound, FasterNode, KeyGrowth, KeyCopy,
+		PaidPrewarm, PrewarmWhenIdle, CPUBound, FasterNode, KeyGrowth, KeyCopy,
 		Reservations, ShortTurns, PendingStart, EvictCost, EvictObjects, KeyPush, SameKey, Fragments, SharedLink,
 		SharedCores, QueuedCores, IdleCores, SharedRuns,
 	}
