@@ -179,3 +179,20 @@ func TestIdleNodeRunsAnyFunction(t *testing.T) {
 		}
 	}
 }
+
+func TestRetryTakesOverTheStartOfAServerForOneCall(t *testing.T) {
+	for leaves, wantStarts := range map[bool]int{true: 1, false: 2} {
+		w := newWired(t, 1, 4, func(f *api.Function) { f.Concurrency, f.DelayOff = 1, true })
+		w.z.fleet.fns["t/f"].spec.Web = &api.Web{} // these nodes report no such runtime
+		w.hold = true
+		w.begin("first", "")
+		if leaves {
+			w.toZone(&Event{Kind: EvCancel, ID: "first", Left: true})
+		}
+		w.begin("second", "")
+		w.release()
+		if w.starts != wantStarts || w.in["second"] == "" {
+			t.Errorf("the first caller leaves %v: %d starts, calls run in %v", leaves, w.starts, w.in)
+		}
+	}
+}
