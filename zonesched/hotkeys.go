@@ -19,6 +19,7 @@ type hitTimes struct {
 	alone    ewma
 	perPeer  ewma // what each further running hit of the same key has added to that
 	perOther ewma // the same for a hit of another key, since a lock may cover the whole server
+	wasAlone bool // a hit has run without any other
 }
 
 // hitWeight is the weight of the newest hit.
@@ -33,6 +34,9 @@ func (h *hitTimes) add(peers hitPeers, runMs float64) {
 	lostMs := runMs - h.alone.v
 	switch {
 	case peers == hitPeers{}:
+		h.wasAlone = true
+		h.alone.add(runMs)
+	case peers.sameKey == 0 && !h.wasAlone: // a busy server may never run a call alone
 		h.alone.add(runMs)
 	case h.alone.n == 0:
 	case peers.sameKey == 0:

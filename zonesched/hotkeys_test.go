@@ -138,3 +138,12 @@ func TestShortQueuesAddUpToACopyOfTheKey(t *testing.T) {
 		}
 	}
 }
+
+func TestServerThatIsAlwaysBusyIsMeasured(t *testing.T) {
+	var h hitTimes
+	h.add(hitPeers{otherKeys: 5}, 100)
+	h.add(hitPeers{sameKey: 1, otherKeys: 5}, 180)
+	if got := h.lossMs(hitPeers{sameKey: 2, otherKeys: 5}); got != 160 {
+		t.Errorf("a loss of %v ms", got)
+	}
+}
