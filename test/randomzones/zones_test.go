@@ -129,7 +129,7 @@ func TestProgramGivesTheSameOutcome(t *testing.T) {
 func TestWaitBeyondThePolicysLimitIsFound(t *testing.T) {
 	z := draw(1)
 	z.has["by-use"] = false
-	z.groups = []group{{count: 1, share: 1, run: 10, memoryMB: 128, held: 0.5, cores: 1, concurrency: 1}}
+	z.groups = []group{{count: 1, share: 1, run: 10, artifactMB: 1, memoryMB: 128, held: 0.5, cores: 1, concurrency: 1}}
 	z.rate, z.warmup = 1, 10
 	for limit, want := range map[time.Duration]error{time.Second: errIdle, 20 * time.Second: nil} {
 		_, err := thisBuild(t.Context(), z, contender{policy: "fixed-delay=10s", maxDelay: limit}, 1)

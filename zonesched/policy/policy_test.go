@@ -420,15 +420,20 @@ func TestLimitsGrowOnlyWithTheDefaults(t *testing.T) {
 		{DelayMax: time.Second, DelayGrows: true}: false,
 	} {
 		p, call := NewRubato(cfg), unbound()
-		call.WaitedMs = 9000
+		call.WaitedMs = 4000
 		start, load := timed(0, 0, 5000, none), timed(0, 0, 5000, warm)
 		start.Est.SetupMs, load.LoadMs = 4990, 4990
 		for _, free := range []Candidate{start, load} {
 			if ch := p.Decide(&call, []Candidate{free, timed(1, 500, 10, warm)}, rng()); (ch.Verb == Delay) != grows {
-				t.Errorf("%+v: verb %d after 9 s", cfg, ch.Verb)
+				t.Errorf("%+v: verb %d after 4 s", cfg, ch.Verb)
 			}
 		}
-		call.StartTurn, call.Sandboxes = true, 100
+		hanging := start
+		hanging.PendingMs = 4000
+		if ch := p.Decide(&call, []Candidate{hanging, timed(1, 500, 10, warm)}, rng()); ch.Verb != Run {
+			t.Errorf("%+v: a start that hangs has raised the limit", cfg)
+		}
+		call.StartTurn, call.Sandboxes, call.WaitedMs = true, 100, 9000
 		early := p.due(&call, &start)
 		call.WaitedMs = 41_000
 		if late := p.due(&call, &start); early == grows || !late {

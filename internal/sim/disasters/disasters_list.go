@@ -186,8 +186,9 @@ var disasters = []Disaster{
 		Name: "A hung call without a deadline", Scenario: "no-deadline.yaml",
 		naive: broken("rubato without delay_max",
 			func(p policy.Policy) policy.Policy { return naive.NoDelayMax{Policy: p} }),
-		Failed: func(f *Outcome) bool { return f.Naive.MaxDelayMs > 3_000 },
-		Passed: func(f *Outcome) bool { return f.Ours.MaxDelayMs < 2100 },
+		Failed: func(f *Outcome) bool { return f.Naive.MaxDelayMs > 5000 },
+		// The limit grows to the predicted start, which takes 3 s on average, and up to twice that.
+		Passed: func(f *Outcome) bool { return f.Ours.MaxDelayMs < 5500 },
 	},
 	{
 		// Waiting would pay, but the functions have delay off.
