@@ -224,7 +224,11 @@ func TestWaitsStartASandboxLater(t *testing.T) {
 		"one is on its way":      {func(c *Call, _, _ *Candidate) { c.Warming = 1 }, -1},
 		"but more calls wait":    {func(c *Call, _, _ *Candidate) { c.Warming, c.FnWaiting = 1, 2 }, 1},
 		"there it evicts others": {func(_ *Call, cold, _ *Candidate) { cold.EvictMs = 1 }, 2},
-		"there no slot is free":  {func(_ *Call, cold, _ *Candidate) { cold.Free, cold.StartMs = false, 500 }, 2},
+		"there memory is short":  {func(_ *Call, cold, _ *Candidate) { cold.FillsMemory = true }, 2},
+		"but more is paid": {
+			func(c *Call, cold, _ *Candidate) { c.AvoidableMs, cold.FillsMemory = 101, true }, 1,
+		},
+		"there no slot is free": {func(_ *Call, cold, _ *Candidate) { cold.Free, cold.StartMs = false, 500 }, 2},
 		"one is idle on every node": {
 			func(_ *Call, cold, other *Candidate) { cold.Sandbox, other.Sandbox = warm, warm }, -1,
 		},

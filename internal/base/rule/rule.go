@@ -42,6 +42,7 @@ const (
 const (
 	PaidPrewarm     Rule = "paid-prewarm"
 	PrewarmWhenIdle Rule = "prewarm-when-idle"
+	FillsMemory     Rule = "fills-memory"
 	CPUBound        Rule = "cpu-bound"
 	FasterNode      Rule = "faster-node"
 	KeyGrowth       Rule = "key-growth"
@@ -71,7 +72,7 @@ func All() []Rule {
 		Wait, Threshold, QueueForStart, DelayGrows, DeadlineUnderWay, MissesLess, MissesAnyway, DeferEviction,
 		EvictWhenIdle, Explore, FilledCores, CachedInput, RareCall,
 		ResponseRatio, SharedCold, Credit, Urgency, FullZone, WarmAsGood, Due, DueFairShare, DueEviction, ClearNode,
-		PaidPrewarm, PrewarmWhenIdle, CPUBound, FasterNode, KeyGrowth, KeyCopy,
+		PaidPrewarm, PrewarmWhenIdle, FillsMemory, CPUBound, FasterNode, KeyGrowth, KeyCopy,
 		Reservations, ShortTurns, PendingStart, EvictCost, EvictObjects, KeyPush, SameKey, Fragments, SharedLink,
 		SharedCores, QueuedCores, IdleCores, SharedRuns,
 	}
