@@ -21,6 +21,7 @@ type firstCalls struct {
 	extraMs float64
 	// protectedFor is how many later calls must complete until a stopped first call is forgotten.
 	protectedFor int
+	stoppedAgain bool // another one was stopped meanwhile
 }
 
 const (
@@ -95,8 +96,21 @@ func (h *holding) noteStoppedFirst(m *wire.Completion) {
 	fc := &h.fn.firstCalls
 	fc.begin(h.fn.spec.Version)
 	if fc.first.n == 0 || fc.differenceMs() >= ms(minGrace) {
+		fc.stoppedAgain = fc.protectedFor > 0
 		fc.protectedFor = minLaterCalls
 	}
+}
+
+// assumedLoad is how long c may still load, if its function's load could not be measured. One stopped first call is weak
+// evidence, since any long call looks the same. So until a second one, the time that c's caller has waited counts.
+func (c *call) assumedLoad() time.Duration {
+	switch fc := &c.fn.firstCalls; {
+	case c.affinity != 0 || fc.protectedFor == 0:
+		return 0
+	case c.abandoned() && !fc.stoppedAgain:
+		return unknownLoad - c.left.since.Sub(c.run.at)
+	}
+	return unknownLoad
 }
 
 // firstMs is how much longer c would run as a sandbox's first call.

@@ -107,6 +107,20 @@ func TestAStoppedFirstCallGivesTheNextOneGrace(t *testing.T) {
 	}
 }
 
+func TestLongFirstCallsGetGraceOnlyFromTheThirdOn(t *testing.T) {
+	w := finishing(t)
+	for i, wantStops := range []int{1, 2, 2} {
+		id := fmt.Sprint("long", i)
+		w.begin(id, "")
+		w.after(unknownLoad)
+		w.toZone(&Event{Kind: EvCancel, ID: id, Left: true})
+		if w.stops != wantStops {
+			t.Fatalf("%d stops after %s", w.stops, id)
+		}
+		w.endAfter(id, time.Millisecond, api.OutcomeCanceled)
+	}
+}
+
 func TestCallsAvoidAnUnusedSandboxOnlyIfFirstCallsAreSlow(t *testing.T) {
 	for first, isSlow := range map[time.Duration]bool{6 * time.Second: true, 10 * time.Millisecond: false} {
 		w, f := taught(t, first, nil)
