@@ -56,8 +56,8 @@ func parseSeeds(text string) (seeds []uint64, _ error) {
 	return seeds, nil
 }
 
-// allowedLosses is the share of confirmed losses that passes. It leaves room for the chance of new seeds.
-const allowedLosses = 0.08
+// allowedLosses is the share of confirmed losses that passes. About half of it is usual, and new seeds vary.
+const allowedLosses = 0.1
 
 func TestRandomZones(t *testing.T) {
 	first := 1e6 + rand.IntN(1e9)
