@@ -74,10 +74,10 @@ var disasters = []Disaster{
 		naive: broken("ignores the cost of evictions",
 			func(p policy.Policy) policy.Policy { return naive.PushOut{Policy: p} }),
 		Failed: func(f *Outcome) bool { return f.Naive.MeanMs > 1.5*f.Ours.MeanMs && f.Naive.Cold > 2*f.Ours.Cold },
-		// The longest wait is delay_max, and then a start that another call has begun. Starts take 1.5 s, and the slowest
-		// up to twice that.
+		// The longest wait is a predicted start, and then a start that another call has begun. Starts take 1.5 s, and the
+		// slowest up to twice that.
 		Passed: func(f *Outcome) bool {
-			return f.Ours.Cold < 1./12 && f.Ours.MaxDelayMs < 2010 && f.Ours.MaxWaitMs < 5000
+			return f.Ours.Cold < 1./12 && f.Ours.MaxDelayMs < 3010 && f.Ours.MaxWaitMs < 5000
 		},
 	},
 	{
