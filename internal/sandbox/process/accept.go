@@ -17,6 +17,9 @@ const (
 	queueInterval = 25 * time.Millisecond
 	// acceptTimeout limits the wait for an accept if the start timeout is longer, so that the deployment does not fail.
 	acceptTimeout = zoneview.StageTimeout / 2
+	// resetTimeout limits the wait for a reset after the listener has disappeared. The listener of a process that exits
+	// disappears before the kernel resets the connections in its queue.
+	resetTimeout = 2 * time.Second
 )
 
 // awaitAccept waits until the server has taken c from its accept queue, and closes c. The kernel completes connections
@@ -29,13 +32,19 @@ func (s *webServer) awaitAccept(ctx context.Context, c net.Conn) (started bool) 
 	if tcp, ok := c.(*net.TCPConn); ok {
 		_ = tcp.CloseWrite() // most servers then close their side; Read reports a failure
 	}
+	searchUntil := time.Now().Add(2 * connectInterval) // for a listener that was never found
 	for pause := connectInterval; ; pause = min(pause*5/4, queueInterval) {
 		_ = c.SetReadDeadline(time.Now().Add(pause)) // c is open
 		_, err := c.Read(make([]byte, 1))
 		if !errors.Is(err, os.ErrDeadlineExceeded) {
 			return err == nil || errors.Is(err, io.EOF)
 		}
-		if !s.hasQueued() {
+		lookedAt := time.Now()
+		queued, listens := s.acceptQueue()
+		switch {
+		case queued:
+			searchUntil = time.Now().Add(resetTimeout)
+		case listens, lookedAt.After(searchUntil):
 			return true
 		}
 		select {
@@ -49,17 +58,17 @@ func (s *webServer) awaitAccept(ctx context.Context, c net.Conn) (started bool) 
 	}
 }
 
-// hasQueued reports whether a connection is known to wait in the server's accept queue.
-func (s *webServer) hasQueued() bool {
+// acceptQueue reports whether a connection waits in the server's accept queue, and whether its listener was found.
+func (s *webServer) acceptQueue() (queued, listens bool) {
 	s.meter.mu.Lock()
 	pids, _ := s.processes() // without them it is not known
 	s.meter.mu.Unlock()
 	for _, pid := range pids { // some processes of gVisor have another network
 		if queued, listens := sockdiag.Queued(pid, s.port); listens {
-			return queued
+			return queued, true
 		}
 	}
-	return false
+	return false, false
 }
 
 // Overdue implements sandbox.Server.

@@ -30,11 +30,18 @@ func startsWhenItAccepts(t *testing.T, r *process.Runtime) {
 while True:
     with s.accept()[0] as c: c.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))`},
 		"fails": {then: "os._exit(1)", wantError: "before it accepted a connection"},
+		// The kernel closes the files of a process after it has left its network, and inotify takes milliseconds each.
+		"fails slowly": {wantError: "before it accepted a connection", then: `
+import ctypes
+libc = ctypes.CDLL(None)
+for _ in range(40):
+    libc.inotify_add_watch(libc.inotify_init(), b".", 1)
+os._exit(1)`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			fn, file := source(t, "python3", "server.none", map[string]string{"server.py": loading + c.then})
 			fn.Isolated = true
-			fn.Web = &api.Web{Command: "python3 server.py"}
+			fn.Web = &api.Web{Command: "exec python3 server.py"}
 			t.Cleanup(func() { r.Forget(fn.Artifact) })
 			if c.wantError == "" {
 				if started(t, r, fn, file).(sandbox.Server).Overdue() {
