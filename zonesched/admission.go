@@ -23,25 +23,34 @@ const (
 // the number of calls in progress.
 func (qu *queue) overLimit(now time.Time, c *call, accepted int) *rejection {
 	inv := c.inv
-	overloaded := func(format string, args ...any) *rejection {
-		return &rejection{api.CodeOverloaded, qu.retryMs(), fmt.Sprintf(format, args...)}
-	}
 	waiting, ofTenant := len(qu.waiting), qu.tenants.tenantWaiting(inv.Tenant)
 	share := qu.limitShare(now, inv, ofTenant)
 	switch {
 	case accepted >= qu.cfg.MaxCalls:
-		return overloaded("the zone has %d calls in progress, its limit", accepted)
+		return qu.overloaded("the zone has %d calls in progress, its limit", accepted)
 	case float64(waiting) >= share*float64(qu.cfg.MaxWaiting):
-		return overloaded("%d calls wait in zone %s, its limit for calls of this priority", waiting, qu.cfg.Zone)
+		return qu.overloaded("%d calls wait in zone %s, its limit for calls of this priority", waiting, qu.cfg.Zone)
 	case ofTenant >= qu.cfg.MaxWaiting/2 && len(qu.tenants.waiting) > 1:
-		return overloaded("%d calls of tenant %s wait, its limit while others wait too", ofTenant, inv.Tenant)
-	case qu.overBacklog(c, share):
-		return overloaded("the queue of zone %s will take %v, its limit for calls of this priority is %v",
+		return qu.overloaded("%d calls of tenant %s wait, its limit while others wait too", ofTenant, inv.Tenant)
+	case c.fn.lacksHeadroom(true) && c.fn.waiting() > qu.cfg.MaxWaiting/headroomPart:
+		return qu.overloaded("%d calls of %s wait, its limit while its running calls are stuck", c.fn.waiting(), inv.Function)
+	}
+	return c.shiftRejection(now, qu.overWait(c, share), qu.tenants.byName[inv.Tenant])
+}
+
+func (qu *queue) overloaded(format string, args ...any) *rejection {
+	return &rejection{api.CodeOverloaded, qu.retryMs(), fmt.Sprintf(format, args...)}
+}
+
+// overWait checks a new call against the limits on predicted waiting.
+func (qu *queue) overWait(c *call, share float64) *rejection {
+	if qu.overBacklog(c, share) {
+		return qu.overloaded("the queue of zone %s will take %v, its limit for calls of this priority is %v",
 			qu.cfg.Zone, qu.backlog().Round(time.Second), time.Duration(share*float64(qu.cfg.MaxBacklog)))
 	}
 	if wait, most := qu.longWait(c); wait > most {
-		r := overloaded("a call of %s would wait for about %v in zone %s, more than %v",
-			inv.Function, wait.Round(time.Second), qu.cfg.Zone, most.Round(time.Second))
+		r := qu.overloaded("a call of %s would wait for about %v in zone %s, more than %v",
+			c.inv.Function, wait.Round(time.Second), qu.cfg.Zone, most.Round(time.Second))
 		r.retryMs = max((wait - most).Milliseconds(), 100)
 		return r
 	}
@@ -82,6 +91,23 @@ func (qu *queue) limitShare(now time.Time, inv *api.Invocation, waiting int) flo
 	return classLimit[k]
 }
 
+// slotsPerCall is how much of the zone a running call of f takes, in slots of nodes like n. Calls that mostly wait
+// share a slot, until memory or the places of a single server run out. It is at most 1.
+func (n *node) slotsPerCall(f *function) float64 {
+	_, share := n.spec.expect(f, false)
+	places := float64(max(n.spec.places(f), 1))
+	byCalls := float64(n.spec.slots) / float64(max(api.MaxCalls(n.spec.slots), 1))
+	byMemory := float64(n.spec.slots) / float64(max(n.spec.memMB/max(f.spec.MemoryMB, 1), 1)) / places
+	slots := max(float64(share)/api.WholeSlot, byCalls, byMemory)
+	switch {
+	case f.spec.SingleServer:
+		slots = float64(n.fleet.totals.slots) / places
+	case n.spec.hasGuests(f):
+		slots = max(slots, 1/places)
+	}
+	return min(slots, 1)
+}
+
 // backlog is how long all slots need for the waiting calls.
 func (qu *queue) backlog() time.Duration {
 	return duration(math.Max(qu.backlogMs, 0) / float64(max(qu.totals.slots, 1)))
@@ -97,6 +123,9 @@ func (qu *queue) quiet(tenant string) bool {
 func (qu *queue) backlogAhead(c *call) time.Duration {
 	k := classOf(c.inv.Priority)
 	isAhead := func(q *lane) bool {
+		if f := q.calls[0].fn; f != c.fn && f.lacksHeadroom(true) {
+			return false
+		}
 		shorter := q.class >= k && q.calls[0].takesMs() <= shortBefore*c.takesMs()
 		return shorter || q.class == k && q.size == sizeOf(c.runMs) && q.calls[0].fn == c.fn
 	}

@@ -37,7 +37,7 @@ func (qu *queue) slotLeft(n *node, binds bool) {
 		if left == 0 {
 			return
 		}
-		if !n.fits(w.fn) || w.skips(n) || w.code.withheld && n.sandbox(w.fn.h) == nil {
+		if !n.fits(w.fn) || w.skips(n) || w.leavesHeadroom(n) || w.code.withheld && n.sandbox(w.fn.h) == nil {
 			continue // such calls must not use up the limit
 		}
 		left--

@@ -10,8 +10,8 @@ type IdleWait struct {
 	IsChosen bool
 }
 
-// IdleWaits returns all such pairs of a call and a node, except where a concurrency limit, a download or avoidance
-// holds the call. It is for tests of the zone's accounting, so it ignores what the zone has counted of slots and memory.
+// IdleWaits returns all such pairs of a call and a node, except where a concurrency limit, a download, avoidance
+// or headroom holds the call. It is for tests of the zone's accounting, so it ignores the counts of slots and memory.
 func (in *Inspector) IdleWaits(now time.Time) (all []IdleWait) {
 	for _, n := range in.fleet.nodes {
 		if len(n.running) > 0 || !n.health.serves() {
@@ -19,7 +19,7 @@ func (in *Inspector) IdleWaits(now time.Time) (all []IdleWait) {
 		}
 		for _, c := range in.queue.waiting {
 			suits := n.fits(c.fn) && n.spec.memMB >= c.fn.leastMB() && !c.fn.spec.SingleServer
-			isHeld := c.skips(n) || n.needsDownload(now, c.fn, n.sandbox(c.fn.h))
+			isHeld := c.skips(n) || c.leavesHeadroom(n) || n.needsDownload(now, c.fn, n.sandbox(c.fn.h))
 			if suits && !isHeld {
 				all = append(all, IdleWait{c.inv.ID, n.name, now.Sub(c.arrived), c.fallback != nil})
 			}

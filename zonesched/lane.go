@@ -19,6 +19,8 @@ type lane struct {
 	at      int     // its index in queue.lanes
 	planned float64 // predicted execution of its calls, ms
 	arrived int64   // sum of their arrival times in nanoseconds; it may overflow, but differences stay right
+	// overtaken counts its dispatches since that of its oldest call.
+	overtaken int
 }
 
 // laneSizes limits the lanes of one function and class. The last one has all calls of more than a minute.

@@ -42,7 +42,9 @@ func (qu *queue) clearNode(now time.Time) {
 	if now.Before(qu.clearing.next) {
 		return
 	}
-	old := func(c *call) bool { return now.Sub(c.arrived) > max(minClearWait, duration(2*c.fn.scaleMs())) }
+	old := func(c *call) bool {
+		return now.Sub(c.arrived) > max(minClearWait, duration(2*c.fn.scaleMs())) && !c.fn.lacksHeadroom(true)
+	}
 	var last *call
 	for left := clearScan; left > 0; {
 		left -= 1 + len(qu.lanes)/4 // the cost of this search, counted in nodes

@@ -250,13 +250,13 @@ func (z *Zone) release(now time.Time, c *call, out []Action) []Action {
 	return z.decide(now, c, out)
 }
 
-// releaseAll releases held calls, the oldest first, as far as their limits allow. It runs after each step.
+// releaseAll releases held calls, as far as their limits allow. It runs after each step.
 func (z *Zone) releaseAll(now time.Time, out []Action) []Action {
 	ls := &z.fleet.limits
 	for i := len(ls.holding) - 1; i >= 0; i-- { // backwards, since the last one replaces a removed one
 		l := ls.holding[i]
 		for len(l.held) > 0 && l.hasCapacity() && z.countsAll(now) {
-			out = z.release(now, l.held[0], out)
+			out = z.release(now, l.nextHeld(now), out)
 		}
 	}
 	return out

@@ -16,10 +16,11 @@ import (
 // chain is the most that the nested calls below one call need at once, if each makes one at a time.
 type chain struct{ memMB, calls int }
 
-// measureChains sets function.below for all callers. It leaves out the calls that close a cycle.
+// measureChains sets function.below and nestedCalls.versions for all callers. It leaves out calls that close a cycle.
 func (fl *fleet) measureChains() {
 	var callers []*function
 	for _, f := range fl.fns {
+		f.nested.versions = nil
 		if f.below = (chain{}); f.spec != nil && len(f.spec.Calls) > 0 {
 			callers = append(callers, f)
 		}
@@ -46,6 +47,9 @@ func (fl *fleet) measureChains() {
 	}
 	for _, f := range callers {
 		visit(f)
+		if newest := fl.fns[f.name]; newest != nil {
+			newest.nested.versions = append(newest.nested.versions, f)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package zonesched
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -45,7 +46,33 @@ func (in *Inspector) Problems(now time.Time) (all zoneview.Problems) {
 			})
 		}
 	}
+	fl.addOverloads(now, &all)
 	return all
+}
+
+// addOverloads names the functions that are stuck, and those whose callers mostly give up.
+func (fl *fleet) addOverloads(now time.Time, all *zoneview.Problems) {
+	for _, f := range fl.stuck {
+		if f.lacksHeadroom(true) {
+			all.Add("", wire.Remark{
+				Problem: fmt.Sprintf("function %s is stuck: its calls run far longer than usual, and fill the nodes", f.name),
+				Fix:     "Check the database or service that it waits for. A lower --run-timeout or --max-running limits it.",
+			})
+		}
+	}
+	var names []string
+	for _, f := range fl.fns {
+		if p := &f.impatience; p.exceeds(0.5) && now.Sub(p.givenUpAt) < time.Minute {
+			names = append(names, f.name)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		all.Add("", wire.Remark{
+			Problem: fmt.Sprintf("most callers of function %s give up because its calls wait too long", name),
+			Fix:     "Add nodes, or raise its --max-running or --min-warm. Callers should retry with backoff.",
+		})
+	}
 }
 
 func (n *node) remarks(now time.Time) []wire.Remark {

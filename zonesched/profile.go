@@ -15,6 +15,7 @@ type profile struct {
 	nodes  []*node    // in order of arrival; lost ones too
 	open   []openNodes
 	totals totals
+	stuck  stuckLoad
 	// largest is the memory in MB of the largest node in service; below 0: not computed yet.
 	largest int
 	// wanted is how many lanes with waiting calls belong to functions that fit here.

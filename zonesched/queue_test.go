@@ -3,6 +3,7 @@ package zonesched
 import (
 	"fmt"
 	"math"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -638,7 +639,7 @@ func TestTenantsShowTheirOwnUse(t *testing.T) {
 	if len(v) != 2 || v[0].Tenant != "new" || v[0].SlotS > .01 || v[1].Running != 1 || v[1].SlotS < 1 {
 		t.Errorf("%+v", v)
 	}
-	if *b.z.queue.tenants.byName["new"] != before || before.used < .9 {
+	if !reflect.DeepEqual(*b.z.queue.tenants.byName["new"], before) || before.used < .9 {
 		t.Errorf("%+v was %+v", b.z.queue.tenants.byName["new"], before)
 	}
 }

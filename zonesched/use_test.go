@@ -165,3 +165,21 @@ func TestSaturatedCoresStopPrewarmsOfComputingFunctions(t *testing.T) {
 		})
 	}
 }
+
+// Waiting calls count for admission with the part of the zone that they will take.
+func TestBacklogIsWeightedByShares(t *testing.T) {
+	for name, c := range map[string]struct {
+		share int
+		want  float64
+	}{"computes": {api.WholeSlot, 1}, "computes half of the time": {api.WholeSlot / 2, 0.5}, "bound by memory": {5, 0.2}} {
+		b := newBed(t, nil)
+		b.usageBased(2, 10, 10, 20, c.share)
+		b.known()
+		for i := range 30 {
+			b.invoke(fmt.Sprint(i), "f")
+		}
+		if last := b.z.calls["29"]; last.planned == 0 || last.planned != c.want*last.reservedMs {
+			t.Errorf("%s: %v ms count as %v ms", name, last.reservedMs, last.planned)
+		}
+	}
+}

@@ -205,6 +205,7 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	}
 	out = z.askAgain(now, out)
 	z.trials.tick(now)
+	z.fleet.findStuck(now)
 	out = z.offerAll(now, out)
 	z.queue.tenants.forgetTenants(now)
 	z.queue.renewFavored(now)

@@ -4114,6 +4114,7 @@ components:
         function: {type: string, description: '`TENANT/NAME`.'}
         caller: {type: string, description: 'The calling tenant, if it is not the function''s. Only for models.'}
         parent: {$ref: '#/components/schemas/Parent'}
+        newest_first: {type: boolean, description: 'It went before older calls, since callers were giving up.'}
         model: {type: string, description: The model that the function stands for.}
         version: {type: integer, format: int64}
         arrived: {type: string, format: date-time}
@@ -4263,7 +4264,7 @@ components:
         at: {type: string, format: date-time}
         by:
           type: string
-          description: '`match`, `age`, `order`, `class turn`, `fair share`, `kept node`, `light call` or `probe`.'
+          description: '`match`, `age`, `order`, `class turn`, `fair share`, `kept node`, `light call`, `nested call` or `probe`.'
         index:
           type: number
           description: 'The call''s rank value for that reason: its response ratio, or its age in ms.'

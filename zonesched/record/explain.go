@@ -272,6 +272,9 @@ func (d *Decision) explainLater(t *text) {
 		t.say("Its node got the code from %s: %.1f MB in %.0f ms.",
 			cmp.Or(c.Source, "the object store"), c.MB, c.TookMs)
 	}
+	if d.NewestFirst {
+		t.say("It went before older calls (newest first), since callers of its function were giving up in the queue.")
+	}
 	d.explainForward(t)
 	d.explainLink(t)
 	if f := d.Freed; f.By == ByProbe {

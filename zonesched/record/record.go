@@ -76,6 +76,8 @@ type Decision struct {
 	forgotten bool
 	// Caller is the calling tenant if it is not the function's, as for a model. See Tenant.
 	Caller string `json:"caller,omitempty"`
+	// NewestFirst: it went before older calls, since callers of its function were giving up in the queue.
+	NewestFirst bool `json:"newest_first,omitempty"`
 	// Parent is api.Invocation.Parent.
 	Parent *api.Parent `json:"parent,omitempty"`
 	// What is known of the call itself. Arrived is earlier by the time that the call waited in the zone From.
@@ -167,9 +169,9 @@ const ByProbe = "probe"
 // Freed says why a waiting call got a freed slot before others.
 type Freed struct {
 	At time.Time `json:"at"`
-	// By is the reason: match, age, order, class turn, fair share, kept node or light call. Index is the call's place
-	// among calls with this reason: its response ratio with the factor for its deadline, or its age in ms. It is -1 if it
-	// was not finite and 0 if there was none. Waiting is how many calls waited.
+	// By is the reason: match, age, order, class turn, fair share, kept node, light call or nested call.
+	// Index is the call's place among calls with this reason: its response ratio with the factor for its deadline, or its
+	// age in ms. It is -1 if it was not finite and 0 if there was none. Waiting is how many calls waited.
 	By      string    `json:"by"`
 	Index   float64   `json:"index"`
 	Waiting int       `json:"waiting"`

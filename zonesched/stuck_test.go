@@ -1,0 +1,67 @@
+package zonesched
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/nodeagent"
+)
+
+func TestStuckFunctionLeavesHeadroom(t *testing.T) {
+	delayOff := func(f *api.Function) { f.DelayOff = true }
+	for name, c := range map[string]struct {
+		slots, sandboxes, want      int
+		declared, alone, unmeasured bool
+		wait                        time.Duration
+	}{
+		"memory":       {slots: 32, sandboxes: 8, wait: 1500 * time.Millisecond, want: 7},
+		"slots":        {slots: 8, sandboxes: 32, declared: true, wait: 1500 * time.Millisecond, want: 7},
+		"just busy":    {slots: 8, sandboxes: 8, wait: 500 * time.Millisecond, want: 8},
+		"no neighbor":  {slots: 8, sandboxes: 8, alone: true, wait: 1500 * time.Millisecond, want: 8},
+		"not measured": {slots: 8, sandboxes: 8, unmeasured: true, wait: 1500 * time.Millisecond, want: 8},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWired(t, 1, c.sandboxes, delayOff, func(cfg *nodeagent.Config) {
+				cfg.Slots, cfg.ByUse = c.slots, !c.declared
+			})
+			f := w.z.fleet.fns["t/f"]
+			if !c.alone {
+				w.z.fleet.fns["t/deadline"].arrival(w.now)
+			}
+			if !c.unmeasured {
+				w.call("")
+			}
+			for i := range 20 {
+				w.begin(fmt.Sprint("c", i), "")
+				if i == 3 {
+					w.tickAfter(c.wait)
+				}
+			}
+			if f.h.refs != c.want || w.hasProblem("t/f is stuck") != (c.want == 7) {
+				t.Fatalf("%d calls run; problems: %v", f.h.refs, w.view().Problems(w.now))
+			}
+			for i := range 20 {
+				w.end(fmt.Sprint("c", i))
+			}
+			w.tickAfter(stuckFor)
+			if f.stuck.isStuck {
+				t.Error("it has not recovered")
+			}
+		})
+	}
+}
+
+func TestStuckFunctionRunsOneCall(t *testing.T) {
+	w := newWired(t, 1, 1, nil)
+	w.z.fleet.fns["t/deadline"].arrival(w.now)
+	w.call("")
+	w.begin("a", "")
+	w.begin("b", "")
+	w.tickAfter(1500 * time.Millisecond)
+	w.end("a")
+	if !w.z.fleet.fns["t/f"].stuck.isStuck || w.in["b"] == "" {
+		t.Errorf("%+v, %v", w.z.fleet.fns["t/f"].stuck, w.in)
+	}
+}
