@@ -28,6 +28,7 @@ const (
 type webServer struct {
 	concurrent
 	proxy   *webproxy.Proxy
+	silence silence
 	overdue bool
 }
 
@@ -38,7 +39,10 @@ var (
 
 func newWebServer(b *box) *webServer {
 	s := &webServer{concurrent: concurrent{box: b}}
-	s.proxy = webproxy.New(s.dial, b.fn.CallsPerSandbox(), s.stall.progress)
+	s.proxy = webproxy.New(s.dial, b.fn.CallsPerSandbox(), func() {
+		s.stall.progress()
+		s.silence.progress()
+	})
 	return s
 }
 
@@ -85,6 +89,10 @@ func (s *webServer) Accepts(ctx context.Context) bool { return s.proxy.Accepts(c
 
 // Invoke sends the call as a request.
 func (s *webServer) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {
+	if s.silence.hung.Load() {
+		s.out.note("rubato: the server responds to no request, and is replaced\n")
+		return nil, notDelivered(fmt.Errorf("%w: the server hangs", sandbox.ErrCrashed))
+	}
 	if s.broken.Load() {
 		return nil, sandbox.ErrBroken
 	}
@@ -98,19 +106,58 @@ func (s *webServer) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Resul
 		return nil, sandbox.Recoverable(err)
 	}
 	began, res := time.Now(), &sandbox.Result{}
-	switch err := s.proxy.Do(ctx, r, res, remove); {
+	switch err := s.send(ctx, r, res, remove); {
 	case err == nil:
 		return res, nil
 	case errors.Is(err, syscall.ECONNREFUSED):
 		gone := fmt.Errorf("%w: the server no longer listens on port %d", sandbox.ErrCrashed, s.port)
 		return res, s.quota.attribute(notDelivered(s.crashErrorOr(gone)), res)
 	default:
+		if ctx.Err() != nil {
+			s.silence.abandon()
+		}
 		return res, s.quota.attribute(s.failure(ctx, err, began), res)
 	}
 }
 
-// Close closes idle connections, and terminates the server.
+// send is Proxy.Do, except that a probe stays open after ctx is done: see silence.
+func (s *webServer) send(ctx context.Context, r *webproxy.Request, res *sandbox.Result, done func()) error {
+	var probe context.Context
+	if !s.fn.NoReplace {
+		probe = s.silence.beginProbe(s.fn.Timeout)
+	}
+	if probe == nil {
+		return s.proxy.Do(ctx, r, res, done)
+	}
+	detached, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var response sandbox.Result
+	returned := make(chan error)
+	go func() {
+		defer s.silence.endProbe(probe)
+		err := s.proxy.Do(detached, r, &response, done)
+		select {
+		case returned <- err:
+		case <-ctx.Done():
+			if response.Rest != nil {
+				_ = response.Rest.Close() // nobody reads it
+			}
+		}
+	}()
+	select {
+	case err := <-returned:
+		cancel()
+		*res = response
+		return err
+	case <-ctx.Done():
+		context.AfterFunc(probe, cancel)
+		return ctx.Err()
+	}
+}
+
+// Close closes idle connections and an abandoned probe, and terminates the server.
 func (s *webServer) Close() error {
+	s.silence.close()
+	defer s.silence.probes.Wait()
 	s.proxy.CloseIdle()
 	return s.box.Close()
 }
