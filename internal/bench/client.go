@@ -47,7 +47,7 @@ func (c *Call) ExecMs() float64 { return c.FetchMs + c.InitMs + c.RunMs }
 // callTimeout is the client's timeout. It is far above all measured latencies, so that it favors no policy.
 const callTimeout = 2 * time.Minute
 
-// Client calls the gateways of a live cluster. It never retries, and is safe for concurrent use.
+// Client calls the gateways of a live cluster. Send and Replay never retry. It is safe for concurrent use.
 type Client struct {
 	hc       *http.Client
 	gateways []string          // URLs, by zone
@@ -142,7 +142,10 @@ func (c *Client) send(ctx context.Context, a *Arrival, at time.Time) Call {
 	call.E2EMs = msSince(at)
 	call.Status, call.OK = resp.StatusCode, err == nil && resp.StatusCode == http.StatusOK
 	if !call.OK {
-		call.Body = fmt.Sprintf("%s %v", clip(string(b)), err)
+		call.Body = clip(strings.TrimSpace(string(b)))
+	}
+	if err != nil {
+		call.Body += " " + err.Error()
 	}
 	h := resp.Header
 	call.id, call.node = h.Get("X-Request-Id"), h.Get("X-Node")

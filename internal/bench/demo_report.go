@@ -118,7 +118,7 @@ func breaches(scenes []Comparison, calls []Call, cpu HostCPU) []string {
 func writeCalls(w io.Writer, runs []*run) error {
 	cw := csv.NewWriter(w)
 	_ = cw.Write([]string{"policy", "at_ms", "zone", "function", "id", "status", "decision", "start", "node", "e2e_ms",
-		"queue_ms", "delay_ms", "fetch_ms", "init_ms", "run_ms", "fetched_bytes", "input"})
+		"queue_ms", "delay_ms", "fetch_ms", "init_ms", "run_ms", "fetched_bytes", "input", "error"})
 	num := func(x float64) string { return strconv.FormatFloat(x, 'f', 3, 64) }
 	for _, r := range runs {
 		for i := range r.calls {
@@ -127,7 +127,7 @@ func writeCalls(w io.Writer, runs []*run) error {
 			_ = cw.Write([]string{r.name(), num(float64(a.At) / 1e6), strconv.Itoa(a.zone), a.Load.Function, c.id,
 				strconv.Itoa(c.Status), c.decision, c.Start, c.node,
 				num(c.E2EMs), num(c.QueueMs), num(c.DelayMs), num(c.FetchMs), num(c.InitMs), num(c.RunMs),
-				strconv.FormatInt(c.Fetched, 10), a.Input})
+				strconv.FormatInt(c.Fetched, 10), a.Input, c.Body})
 		}
 	}
 	cw.Flush()
