@@ -148,6 +148,9 @@ time. The replicas wait instead of computing, so that one machine can play all o
 Rubato runs as separate daemons with their defaults, and starts untrained. It is told the replicas' capacity,
 their hardware classes and the header that names the customer. The verdict is against the best proxy.
 
+The workload "spike" runs only if --only names it, and is not in the chart. Its callers hang up and retry. It
+counts successes during a spike of half the duration, and up to 30 s after it.
+
 At least one of haproxy and nginx must be installed, and this machine must be able to isolate functions.`,
 		Example: "  rubato bench proxies\n  rubato bench proxies --only routes,state --seeds 5 -o json",
 		Args:    cobra.NoArgs,
@@ -163,7 +166,7 @@ At least one of haproxy and nginx must be installed, and this machine must be ab
 	f := cmd.Flags()
 	f.StringVar(&chart, "chart", "", "also write the mean latencies as a chart to this SVG file")
 	f.StringSliceVar(&o.Only, "only", nil,
-		"run only these workloads: "+strings.Join(bench.ProxyWorkloads(), ", ")+" (default: all)")
+		"run only these workloads: "+strings.Join(bench.ProxyWorkloads(), ", ")+" (default: all but spike)")
 	complete(cmd, "only", bench.ProxyWorkloads()...)
 	f.DurationVar(&o.Duration, "duration", o.Duration, "measured time of each run, after a warm-up of up to 15 s")
 	f.Uint64Var(&o.Seed, "seed", o.Seed, "random seed of the first run")

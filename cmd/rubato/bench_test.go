@@ -42,6 +42,29 @@ func TestIntegrationBenchProxies(t *testing.T) {
 	}
 }
 
+// HAProxy accepts the configurations for a spike, and only successes count.
+func TestIntegrationBenchProxiesSpike(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "haproxy")
+	cmd := exec.CommandContext(t.Context(), progtest.WithoutRace(t, "cmd/rubato"),
+		"bench", "proxies", "--only", "spike", "--duration", "5s", "-o", "json")
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	var res bench.ProxiesResult
+	if err != nil || json.Unmarshal(out, &res) != nil || len(res.Spike) != 4 {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	offered := res.Spike[0]
+	if offered.LatePerS < 2*offered.AfterPerS {
+		t.Errorf("no spike: %+v", offered)
+	}
+	for _, row := range res.Spike[1:] {
+		if row.LatePerS+row.AfterPerS == 0 || row.LatePerS >= offered.LatePerS {
+			t.Errorf("%+v, of %+v", row, offered)
+		}
+	}
+}
+
 // Requests and responses cross the links of real sites, also while they fade.
 func TestIntegrationBenchEdge(t *testing.T) {
 	t.Parallel()

@@ -25,7 +25,7 @@ import (
 
 // ProxiesOptions configure the comparison with load balancers.
 type ProxiesOptions struct {
-	// Only selects workloads of ProxyWorkloads; empty means all.
+	// Only selects workloads of ProxyWorkloads; empty means all but the spike.
 	Only []string
 	// Duration is the measured time of each run. A warm-up of half as long, at most 15 s, comes first.
 	Duration time.Duration
@@ -75,6 +75,10 @@ func webWorkloads() []webWorkload {
 	}, {
 		"failing", "60 ms at load 0.4; one replica fails all requests", equal,
 		traffic{perS: 120, routes: []trafficRoute{{"/search", 1, 60}}, spread: .3}, []proxy{leastConn, passiveChecks}, true,
+	}, {
+		spikeName, "", equal,
+		traffic{perS: spikeLoad * spikeCapacity, routes: []trafficRoute{{"/report", 1, spikeRunMs}}, spread: .3},
+		[]proxy{abortOnClose, shortQueue}, false,
 	}}
 }
 
@@ -90,6 +94,7 @@ func ProxyWorkloads() (names []string) {
 type ProxiesResult struct {
 	Report
 	Workloads []Comparison `json:"workloads"`
+	Spike     []SpikeRow   `json:"spike,omitempty"`
 	busy      []string     // the workloads during which the host was too busy
 }
 
@@ -99,6 +104,9 @@ func (r *ProxiesResult) WriteText(w io.Writer) error {
 	for i := range r.Workloads {
 		r.Workloads[i].writeChart(out, showAll)
 		fmt.Fprintln(out)
+	}
+	if r.Spike != nil {
+		writeSpike(out, r.Spike)
 	}
 	fmt.Fprintln(out, strings.Join(r.Notes, "\n"))
 	return out.Flush()
@@ -116,7 +124,7 @@ func Proxies(ctx context.Context, o ProxiesOptions) (*ProxiesResult, error) {
 		return nil, err
 	}
 	workloads := slices.DeleteFunc(webWorkloads(), func(w webWorkload) bool {
-		return len(o.Only) > 0 && !slices.Contains(o.Only, w.name)
+		return (len(o.Only) > 0 || w.name == spikeName) && !slices.Contains(o.Only, w.name)
 	})
 	for i, w := range workloads {
 		w.perS *= o.Rate
@@ -125,26 +133,45 @@ func Proxies(ctx context.Context, o ProxiesOptions) (*ProxiesResult, error) {
 		for _, p := range w.rivals {
 			names = append(names, p.name())
 		}
+		if w.name == spikeName {
+			for _, name := range append([]string{"offered, without retries"}, names...) {
+				r.Spike = append(r.Spike, SpikeRow{Name: name})
+			}
+		}
 		calls, busiest := make([][]Call, len(names)), 0.0
 		for s := range o.Seeds {
 			const steps = 1000 // of the progress bar, for each run
 			t := webTrial{webWorkload: &w, programs: programs, progress: func(share float64) {
 				o.Progress((i*o.Seeds+s)*steps+int(share*steps), len(workloads)*o.Seeds*steps, w.name)
 			}}
-			got, cpu, err := t.run(ctx, o.Seed+uint64(s), o.Duration)
+			rng := rand.New(rand.NewPCG(o.Seed+uint64(s), 0))
+			cpu, err := t.run(ctx, func(c *Client) {
+				if w.name == spikeName {
+					t.runSpike(ctx, c, rng, &o, r.Spike)
+					return
+				}
+				for k, got := range t.runSteady(ctx, c, rng, o.Duration) {
+					calls[k] = append(calls[k], got...)
+				}
+			})
 			if err != nil {
 				return nil, fmt.Errorf("bench proxies (%s): %w", w.name, err)
 			}
-			for k := range calls {
-				calls[k] = append(calls[k], got[k]...)
-			}
 			busiest = max(busiest, cpu.Share())
+		}
+		if w.name == spikeName {
+			r.Add(w.name+".capacity", spikeCapacity, "1/s")
+			r.addHostCPU(w.name, busiest)
+			continue
 		}
 		c := compare(w.name, w.about, names, calls)
 		for k := range w.rivals {
 			c.Contenders[1+k].Tuned = w.rivals[k].tuned()
 		}
 		r.add(c, busiest)
+	}
+	if len(r.Workloads) == 0 {
+		return r, nil
 	}
 	r.Note("Bars are mean latencies. Replicas wait instead of computing, and have %d workers each.", replicaWorkers)
 	r.Note("All systems know capacity and hardware; only proxies with priorities are told about routes.")
@@ -154,14 +181,18 @@ func Proxies(ctx context.Context, o ProxiesOptions) (*ProxiesResult, error) {
 func (r *ProxiesResult) add(c Comparison, hostCPU float64) {
 	r.Workloads = append(r.Workloads, c)
 	r.Add(c.Name+".mean", c.Contenders[0].MeanMs, "ms")
-	r.Add(c.Name+".host_cpu", hostCPU, "share")
+	r.addHostCPU(c.Name, hostCPU)
 	if c.Rival != "" {
 		r.Add(c.Name+".over_best_rival", 1+c.Difference, "ratio")
 	}
+}
+
+func (r *ProxiesResult) addHostCPU(name string, hostCPU float64) {
+	r.Add(name+".host_cpu", hostCPU, "share")
 	if hostCPU > MaxHostCPU {
-		r.busy = append(r.busy, c.Name)
+		r.busy = append(r.busy, name)
 		r.Note("Too busy: this machine's cores were %.0f %% busy during %s, so those results are not valid.", 100*hostCPU,
-			c.Name)
+			name)
 	}
 }
 
@@ -197,30 +228,36 @@ type webTrial struct {
 // maxWarmUp is how long a live comparison runs before it measures. Rubato starts untrained, and all caches empty.
 const maxWarmUp = 15 * time.Second
 
-// run returns the measured calls: first those of Rubato, then those of each rival.
-func (t *webTrial) run(ctx context.Context, seed uint64, length time.Duration) (_ [][]Call, _ HostCPU, err error) {
+// run starts all systems, and calls load with a client whose gateways are Rubato and then each rival.
+func (t *webTrial) run(ctx context.Context, load func(*Client)) (_ HostCPU, err error) {
 	t.progress(0)
 	client := &Client{hc: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns}}}
 	if t.processes, err = newProcesses(client.hc); err != nil {
-		return nil, HostCPU{}, err
+		return HostCPU{}, err
 	}
 	defer func() { err = errors.Join(err, t.stop()) }()
 	if client.gateways, err = t.startAll(ctx); err != nil {
-		return nil, HostCPU{}, err
+		return HostCPU{}, err
 	}
-	rng, warmUp := rand.New(rand.NewPCG(seed, 0)), min(length/2, maxWarmUp)
+	before := ReadCPU()
+	load(client)
+	return before.Since(), context.Cause(ctx)
+}
+
+// runSteady returns the measured calls of each system.
+func (t *webTrial) runSteady(ctx context.Context, client *Client, rng *rand.Rand, length time.Duration) [][]Call {
+	warmUp := min(length/2, maxWarmUp)
 	arrivals := mirror(rng, t.draw(rng, []*Load{{Function: "app"}}, 0, warmUp+length), len(client.gateways))
 	if t.failing {
 		// If the write fails, no system has a failed request, which the report shows.
 		fault := time.AfterFunc(warmUp, func() { _ = os.WriteFile(t.machineFile(0), []byte("failing"), 0o644) })
 		defer fault.Stop()
 	}
-	before := ReadCPU()
 	calls := client.Replay(ctx, arrivals, func(done int) { t.progress(float64(done) / float64(len(arrivals))) })
 	if ctx.Err() != nil {
-		return nil, HostCPU{}, context.Cause(ctx)
+		return nil
 	}
-	return byGateway(calls, len(client.gateways), warmUp), before.Since(), nil
+	return byGateway(calls, len(client.gateways), warmUp)
 }
 
 // startAll returns the URL of each system.
