@@ -31,10 +31,12 @@ type caller struct {
 	fn      int32
 	home    int32  // zone that forwarded the call; -1: it began here
 	by      origin // who calls again after the response
+	visit   *Visit // nil unless this zone has generated the call
 	request request
 	copyMs  float64 // see forward
 	waking  bool
 	live    bool
+	gone    bool // the caller waits no longer
 	counted bool
 	due     bool // it has a deadline
 	safe    bool // it was delayed, and even the bound of the node available at once was before the deadline

@@ -123,9 +123,10 @@ type Config struct {
 	Objects   []ObjectSet
 	Streams   []Stream
 	// Trace has recorded calls in order of time. They replace streams, or add to them.
-	Trace   []Recorded
-	Changes []Change
-	Outages []Outage
+	Trace     []Recorded
+	Changes   []Change
+	Outages   []Outage
+	Incidents []Incident
 	// Latency is the mean one-way time of a message within a zone (exponential). Loss is the share of lost messages.
 	Latency time.Duration
 	Loss    float64

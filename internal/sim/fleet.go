@@ -224,7 +224,8 @@ func (f *fleet) receive(n *node, e *event, body any) {
 	case evDownload:
 		f.step(n, &nodeagent.Event{Kind: nodeagent.EvDownload, Order: body.(*wire.Download)})
 	case evCancel:
-		f.step(n, &nodeagent.Event{Kind: nodeagent.EvCancel, ID: body.(string), Epoch: f.epoch()})
+		m := body.(*wire.Cancel)
+		f.step(n, &nodeagent.Event{Kind: nodeagent.EvCancel, ID: m.ID, Left: m.Left, Epoch: f.epoch()})
 	case evAck:
 		f.ids[0] = body.(string)
 		f.step(n, &nodeagent.Event{Kind: nodeagent.EvAck, Epoch: f.epoch(), IDs: f.ids[:]})
@@ -409,6 +410,14 @@ const errorMs = 1
 
 // compute draws the work of a call, and begins it.
 func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uint64) {
+	if until := f.stuckUntil(n, fn); until > 0 {
+		f.loop.call(until, func() {
+			if r := n.run(call.ID); r != nil && r.serial == serial && n.sandbox(box) != nil {
+				f.compute(n, fn, call, box, serial)
+			}
+		})
+		return
+	}
 	l := &f.truths[fn]
 	z, u := noise(f.cfg.Seed, noiseKey(call.ID), call.Attempt)
 	if u < l.hang || u >= 1-n.sick.Hang {
@@ -422,7 +431,7 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 		speed := n.speed[l.kernel]
 		wait := n.sandbox(box).use(call.Affinity, l.state.Keep, f.loop.now, ns(load/speed))
 		if l.state.Lock {
-			wait = n.sandbox(box).lock(f.loop.now, wait, ns(run/speed))
+			wait = n.sandbox(box).lock(f.loop.now, wait, ns(run/speed), serial)
 		}
 		run += speed * ms(wait)
 	}
@@ -442,7 +451,12 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 }
 
 func (f *fleet) stop(n *node, a *nodeagent.Action) {
+	b := n.sandbox(a.Sandbox)
+	survives := b != nil && b.of.survivesCancel && a.Outcome == api.OutcomeCanceled
 	if r := n.run(a.ID); r != nil {
+		if survives {
+			b.turns = slices.DeleteFunc(b.turns, func(t turn) bool { return t.serial == r.serial })
+		}
 		f.hardware.advanceCPU(n)
 		for i := range n.cpu.jobs {
 			if w := &n.cpu.jobs[i]; w.what == doExec && w.serial == r.serial {
@@ -455,7 +469,7 @@ func (f *fleet) stop(n *node, a *nodeagent.Action) {
 	f.later(n, 1e6, &nodeagent.Event{
 		Kind: nodeagent.EvExecuted, ID: a.ID, Sandbox: a.Sandbox, Outcome: a.Outcome, Code: api.CodeCanceled,
 		Err:    "stopped",
-		Broken: n.group.Server.Parallel == 0,
+		Broken: n.group.Server.Parallel == 0 && !survives,
 	})
 }
 

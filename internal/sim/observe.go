@@ -42,6 +42,9 @@ func (w *World) OnCall(zone int, f func(*Generated)) {
 	}
 }
 
+// OnVisit calls f with the outcome of the last attempt of each generated call. See OnResponse for several zones.
+func (w *World) OnVisit(zone int, f func(*Visit, api.Code)) { w.shards[zone].onVisit = f }
+
 // Speed returns the speed of a zone's node at a time since the beginning, with its drift and changes. Unlike other
 // methods, it is safe for concurrent use while the world does not run.
 func (w *World) Speed(zone, node int, k Kernel, at time.Duration) float64 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/nodeagent"
 	"github.com/rubato-faas/rubato/zonesched"
 )
 
@@ -24,6 +25,7 @@ type shard struct {
 	predictor predictor
 
 	// What outlives a leader, see outage.go.
+	specs           []api.Function
 	coreConfig      zonesched.Config
 	installed       zonesched.Predictor
 	shares          []api.Share
@@ -35,6 +37,7 @@ type shard struct {
 	digests    uint64
 	grants     int // sent so far
 	onResponse func(id string)
+	onVisit    func(*Visit, api.Code)
 	steps      []Step             // with Config.Record
 	acts       []zonesched.Action // reused
 }
@@ -43,6 +46,7 @@ func newShard(w *World, index int32) (*shard, error) {
 	z := &w.cfg.Zones[index]
 	seed := mix(w.cfg.Seed ^ mix(uint64(index)+1))
 	s := &shard{eventLoop: eventLoop{hash: foldBasis, zone: z.Core.Zone}, w: w, cfg: &w.cfg, index: index}
+	s.specs = w.specs
 	s.wire(seed)
 	core := z.Core
 	if core.Seed == 0 {
@@ -80,18 +84,30 @@ func newShard(w *World, index int32) (*shard, error) {
 			s.call(int64(o.At), func() { s.fail(&o) })
 		}
 	}
+	for _, in := range w.cfg.Incidents {
+		s.call(int64(in.At), func() { s.beginIncident(&in) })
+	}
 	s.at(int64(zonesched.TickInterval), event{kind: evTick})
 	return s, nil
 }
 
 // lead gives a new core the functions, and makes it the leader.
 func (s *shard) lead(epoch api.Epoch) {
-	marks := map[string]api.Controls{} // like all newly deployed functions
-	for i := range s.w.specs {
-		marks[s.w.specs[i].ID()] = api.Controls{EagerForwarding: true, ForwardFirstCalls: true}
-	}
-	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: s.w.specs, Marks: marks})
+	s.sendFunctions()
 	s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch})
+}
+
+func (s *shard) sendFunctions() {
+	limits := map[string]int{}
+	marks := map[string]api.Controls{} // like all newly deployed functions
+	for i := range s.specs {
+		id, f := s.specs[i].ID(), &s.cfg.Functions[i]
+		marks[id] = api.Controls{EagerForwarding: true, ForwardFirstCalls: true, FinishAbandoned: f.HangUp > 0}
+		if f.MaxRunning > 0 {
+			limits[id] = f.MaxRunning
+		}
+	}
+	s.step(&zonesched.Event{Kind: zonesched.EvFunctions, Functions: s.specs, Marks: marks, MaxRunning: limits})
 }
 
 // wire creates the components.
@@ -261,6 +277,12 @@ func (s *shard) invoke(inv *api.Invocation) {
 
 // begin gives the zone a generated call.
 func (s *shard) begin(fn int32, number uint64, inv *api.Invocation, by origin) {
+	s.attempt(&Visit{Function: int(fn), Began: time.Duration(s.now), number: number, call: *inv}, inv, by)
+}
+
+func (s *shard) attempt(v *Visit, inv *api.Invocation, by origin) {
+	fn, number := int32(v.Function), v.number^uint64(v.Attempts)<<35 // each attempt has its own id and noise
+	v.Attempts++
 	if s.lost {
 		s.redirect(fn, number, inv)
 		return
@@ -269,6 +291,10 @@ func (s *shard) begin(fn int32, number uint64, inv *api.Invocation, by origin) {
 	inv.ID = s.calls.newID(fn, slot, number)
 	c := &s.calls.slots[slot]
 	c.id, c.by = inv.ID, by
+	c.visit = v
+	if wait := s.cfg.Functions[fn].HangUp; wait > 0 && !inv.Async {
+		s.call(s.now+int64(wait), func() { s.hangUp(inv.ID) })
+	}
 	s.accept(c, inv)
 }
 
@@ -310,16 +336,8 @@ func (s *shard) respond(a *wire.Response) {
 	if c.waking {
 		s.stale++
 	}
-	if c.home >= 0 {
-		a.Timing.FetchMs += c.copyMs
-		s.net.sendResponse(c.home, a)
-	} else if c.counted {
-		s.calls.countResponse(c, a)
-	}
+	s.deliver(c, a)
 	s.calls.remove(i)
-	if c.by != noCaller {
-		s.generator.receive(c, a)
-	}
 	if s.onResponse != nil {
 		s.onResponse(a.ID)
 	}
@@ -376,12 +394,17 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 		}
 	case zonesched.ActRespond:
 		s.respond(a.Response)
+	case zonesched.ActDeadline:
+		s.deliver(&s.calls.slots[s.calls.find(a.ID)], a.Response)
+	case zonesched.ActRetire:
+		retire := &nodeagent.Event{Kind: nodeagent.EvRetire, Key: a.ID, Epoch: s.core.Epoch()}
+		s.fleet.later(&s.fleet.nodes[nodeOf(a.Node)], int64(s.cfg.Latency), retire)
 	case zonesched.ActSample:
 		s.predictor.sample(a.Sample)
 	case zonesched.ActDownload:
 		s.toNode(nodeOf(a.Node), evDownload, a.Download)
 	case zonesched.ActCancelRun:
-		s.toNode(nodeOf(a.Node), evCancel, a.ID)
+		s.toNode(nodeOf(a.Node), evCancel, &wire.Cancel{ID: a.ID, Left: a.Left})
 	case zonesched.ActAck:
 		s.toNode(nodeOf(a.Node), evAck, a.ID)
 	case zonesched.ActAskSandboxes:

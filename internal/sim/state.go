@@ -75,15 +75,18 @@ func (b *sandbox) use(key string, keep int, now, load int64) int64 {
 }
 
 // turn is the time in which one call holds State.Lock.
-type turn struct{ from, until int64 }
+type turn struct {
+	from, until int64
+	serial      uint64 // of the run
+}
 
 // lock gives a call the first free turn of run ns after its wait for a load, and returns its whole wait.
-func (b *sandbox) lock(now, wait, run int64) int64 {
+func (b *sandbox) lock(now, wait, run int64, serial uint64) int64 {
 	b.turns = slices.DeleteFunc(b.turns, func(t turn) bool { return t.until <= now })
 	from, i := now+wait, 0
 	for ; i < len(b.turns) && from+run > b.turns[i].from; i++ {
 		from = max(from, b.turns[i].until)
 	}
-	b.turns = slices.Insert(b.turns, i, turn{from, from + run})
+	b.turns = slices.Insert(b.turns, i, turn{from, from + run, serial})
 	return from - now
 }

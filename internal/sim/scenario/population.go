@@ -167,6 +167,7 @@ func (s *Scenario) populate() error {
 func (s *Scenario) loadOf(fns []Function, sets []Objects) (float64, error) {
 	alone := *s
 	alone.Functions, alone.Objects, alone.Changes, alone.Rate = fns, sets, nil, 1
+	alone.Incidents = nil
 	policy, err := ParsePolicy(s.Policy)
 	if err != nil {
 		return 0, err

@@ -1,0 +1,92 @@
+package scenario
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/sim"
+)
+
+// visit runs a scenario until all retries are over, and calls f with the outcome of each request.
+func visit(t *testing.T, text string, seed uint64, f func(*sim.Visit, api.Code, time.Duration)) {
+	t.Helper()
+	s := read(t, text)
+	cfg, err := s.Config(policies(t, s.Policy)[0], seed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w, err := sim.New(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.OnVisit(0, func(v *sim.Visit, code api.Code) { f(v, code, w.ZoneNow(0)) })
+	w.Run(time.Duration(s.Duration) + time.Minute)
+	if w.Violation() != "" || w.Open() > 0 {
+		t.Fatalf("%d open calls; %s", w.Open(), w.Violation())
+	}
+}
+
+// threeCalls has calls at 0 s, 20 s and 40 s. Its gaps are keys of the function, keys of its calls, and incidents.
+const threeCalls = `
+name: three
+duration: 50s
+scheduler: {prewarm_ahead: false}
+functions:
+  - {name: other, run: 1s}
+  - {name: f, run: 100ms, start: 2s, cold_spread: 0, %s
+     calls: {callers: [{at: 0s, count: 1}], every: 20s, %s}}
+zones: [{name: z, nodes: [{count: 1}]}]
+incidents: [%s]
+`
+
+func TestCallersInIncidents(t *testing.T) {
+	const brief, long = "{kind: stuck, at: 19s, for: 5s}", "{kind: stuck, at: 19s, for: 19s}"
+	// want has the attempts and whole seconds of the last two requests, with "!" for a failure.
+	for name, c := range map[string]struct{ function, calls, incident, want string }{
+		"nothing happens":         {"", "hang_up: 3s, attempts: 3", "", "1:0 1:0"},
+		"stuck call is released":  {"", "", brief, "1:4 1:0"},
+		"another one is stuck":    {"", "", "{kind: stuck, at: 19s, for: 5s, function: other}", "1:0 1:0"},
+		"abandoned call finishes": {"", "hang_up: 3s", brief, "!1:3 1:0"},
+		"deadline comes first":    {"", "hang_up: 9s, patience: 3s", brief, "!1:3 1:0"},
+		"handler is destroyed":    {"", "hang_up: 3s", long, "!1:3 1:2"},
+		"server survives":         {"concurrency: 4,", "hang_up: 3s", long, "!1:3 1:0"},
+		"retry succeeds":          {"concurrency: 4,", "hang_up: 3s, attempts: 3", brief, "2:4 1:0"},
+		"attempts run out":        {"concurrency: 4,", "hang_up: 3s, attempts: 2", long, "!2:6 1:0"},
+		"asynchronous call stays": {"", "hang_up: 3s, async: 1", brief, "1:4 1:0"},
+		"drain":                   {"", "hang_up: 3s, attempts: 2", "{kind: drain, at: 10s, for: 20s}", "!2:1 1:0"},
+		"node returns cold":       {"", "", "{kind: down, at: 25s, for: 5s}", "1:0 1:2"},
+		"deployment is staged":    {"first_call: 1s,", "", "{kind: deploy, at: 25s, function: f}", "1:0 1:1"},
+	} {
+		var got []string
+		text := fmt.Sprintf(threeCalls, c.function, c.calls, c.incident)
+		visit(t, text, 1, func(v *sim.Visit, code api.Code, now time.Duration) {
+			seen := fmt.Sprintf("%d:%d", v.Attempts, (now-v.Began)/time.Second)
+			if code != api.CodeOK {
+				seen = "!" + seen
+			}
+			got = append(got, seen)
+		})
+		if strings.Join(got[1:], " ") != c.want {
+			t.Errorf("%s: got %v, want %s", name, got[1:], c.want)
+		}
+	}
+}
+
+func TestInvalidIncidents(t *testing.T) {
+	for _, gaps := range [][]any{
+		{"max_running: -1,", "", ""},
+		{"", "attempts: 11", ""},
+		{"", "", "{kind: fire, for: 1s}"},
+		{"", "", "{kind: stuck}"},
+		{"", "", "{kind: deploy}"},
+		{"", "", "{kind: stuck, for: 1s, function: none}"},
+	} {
+		if _, err := Read(strings.NewReader(fmt.Sprintf(threeCalls, gaps...))); !errors.Is(err, api.ErrInvalid) {
+			t.Errorf("%q: %v", gaps, err)
+		}
+	}
+}
