@@ -228,10 +228,10 @@ ablation: ## turn off each rule of the decision in turn, and print what it gains
 
 .PHONY: random-zones
 ZONES = 1-200
-random-zones: ## Rubato and six rivals in random zones (10 minutes; ZONES=1-20, SHOW=17, BASE=another/bin/rubato)
+random-zones: ## Rubato and six rivals in random zones (10 minutes; ZONES=1-20, SHOW=17, BASE=another/bin/rubato, INCIDENTS=1)
 	@$(GO) test -c -o $(BIN)/random-zones ./test/randomzones
-	@GOGC=400 $(BIN)/random-zones -test.run TestRandomZones -zones '$(ZONES)' -show '$(or $(SHOW),0)' \
-		-base '$(abspath $(BASE))' $(if $(RIVALS),-rivals)
+	@GOGC=400 $(BIN)/random-zones -test.run $(if $(INCIDENTS),TestRandomIncidents -incidents,TestRandomZones) \
+		-zones '$(ZONES)' -show '$(or $(SHOW),0)' -base '$(abspath $(BASE))' $(if $(RIVALS),-rivals)
 
 e2e: ## the end-to-end tests only: real processes, real failures
 	$(TEST) $(RACE) ./test/e2e

@@ -40,6 +40,8 @@ type zone struct {
 	slotMB, cacheMB         float64
 	rate, warmup, storeMbps float64
 	slowedTo                float64
+
+	incident *incident // nil: callers are patient, and nothing happens
 }
 
 // class is a group of equal nodes.
@@ -66,6 +68,7 @@ type group struct {
 	objects, objectMB, objectZipf      float64
 	fetchMB                            float64 // per call, with an ideal cache
 	burst, burstLength, burstInterval  float64
+	hangUp, attempts                   float64
 	waits, hasRoutes, hasLock, readsS3 bool
 }
 

@@ -54,17 +54,21 @@ func (z *zone) score(o outcome) float64 {
 // build simulates a zone with one build of the scheduler.
 type build func(ctx context.Context, z *zone, c contender, seed uint64) (outcome, error)
 
-// thisBuild also checks the run's invariants and its waits.
-func thisBuild(ctx context.Context, z *zone, c contender, seed uint64) (outcome, error) {
+func (z *zone) config(c contender, seed uint64) (sim.Config, error) {
 	s, err := scenario.Read(strings.NewReader(z.yaml(!c.usesForest)))
 	if err != nil {
-		return outcome{}, err
+		return sim.Config{}, err
 	}
 	policy, err := scenario.ParsePolicy(c.policy)
 	if err != nil {
-		return outcome{}, err
+		return sim.Config{}, err
 	}
-	cfg, err := s.Config(policy, seed)
+	return s.Config(policy, seed)
+}
+
+// thisBuild also checks the run's invariants and its waits.
+func thisBuild(ctx context.Context, z *zone, c contender, seed uint64) (outcome, error) {
+	cfg, err := z.config(c, seed)
 	if err != nil {
 		return outcome{}, err
 	}
@@ -72,7 +76,7 @@ func thisBuild(ctx context.Context, z *zone, c contender, seed uint64) (outcome,
 	if err != nil {
 		return outcome{}, err
 	}
-	end, check := time.Duration(s.Duration), idleCheck{contender: c}
+	end, check := cfg.Streams[0].Until, idleCheck{contender: c}
 	for w.Now() < end {
 		w.Run(min(w.Now()+zonesched.TickInterval, end))
 		if err := check.observe(w.Now(), w.IdleWaits(0)); err != nil {

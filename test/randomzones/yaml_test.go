@@ -28,7 +28,7 @@ func (z *zone) String() string {
 // yaml returns the zone as a scenario file. A policy that places no call by the forest runs faster with a tiny one.
 func (z *zone) yaml(tinyForest bool) string {
 	w := &strings.Builder{}
-	fmt.Fprintf(w, "name: random-%d\nabout: %s\nduration: %s\n", z.seed, z, ms(3*z.warmup))
+	fmt.Fprintf(w, "name: random-%d\nabout: %s\nduration: %s\n", z.seed, z, ms(z.duration()))
 	if !z.has["launch"] {
 		fmt.Fprintf(w, "warmup: %s\n", ms(z.warmup))
 	}
@@ -52,13 +52,24 @@ func (z *zone) yaml(tinyForest bool) string {
 	for i := range z.classes {
 		z.writeNodes(w, &z.classes[i])
 	}
+	fmt.Fprint(w, "changes:\n")
 	if z.has["step"] {
-		fmt.Fprintf(w, "changes: [{at: %s, rate: 3}]\n", ms(1.5*z.warmup))
+		fmt.Fprintf(w, "  - {at: %s, rate: 3}\n", ms(1.5*z.warmup))
 	}
 	if z.has["slowdown"] {
-		fmt.Fprintf(w, "changes: [{at: %s, class: ailing, speed: %.2f}]\n", ms(1.5*z.warmup), z.slowedTo)
+		fmt.Fprintf(w, "  - {at: %s, class: ailing, speed: %.2f}\n", ms(1.5*z.warmup), z.slowedTo)
+	}
+	if z.incident != nil {
+		fmt.Fprint(w, z.incident.yaml)
 	}
 	return w.String()
+}
+
+func (z *zone) duration() float64 {
+	if z.incident != nil {
+		return z.incident.judgedUntil + tail
+	}
+	return 3 * z.warmup
 }
 
 // write leaves the function's mapping open for its calls.
@@ -95,6 +106,9 @@ func (z *zone) writeCalls(w io.Writer, g *group, name rune) {
 	}
 	if g.objects > 0 {
 		fmt.Fprintf(w, ", objects: %c", name)
+	}
+	if g.attempts > 0 {
+		fmt.Fprintf(w, ", hang_up: %s, attempts: %g", ms(g.hangUp), g.attempts)
 	}
 	if g.burst > 0 {
 		fmt.Fprintf(w, ", burst: %.2f, burst_for: %s, burst_every: %s", g.burst, ms(g.burstLength), ms(g.burstInterval))

@@ -29,12 +29,18 @@ var (
 	showFlag  = flag.Uint64("show", 0, "print this zone as a scenario file, and run nothing")
 	baseFlag  = flag.String("base", "", "another build of the program rubato, whose rule replaces the rivals")
 	rivalFlag = flag.Bool("rivals", false, "with -base: compare with that build's rivals instead of its rule")
+
+	incidentsFlag = flag.Bool("incidents", false, "with -show: add impatient callers and the incident")
 )
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if *showFlag > 0 {
-		fmt.Print(draw(*showFlag).yaml(false))
+		z := draw(*showFlag)
+		if *incidentsFlag {
+			z.drawIncident()
+		}
+		fmt.Print(z.yaml(false))
 		return
 	}
 	os.Exit(progtest.Main(m))
