@@ -37,8 +37,9 @@ type Node struct {
 	pool      pool
 	arts      map[string]*artifact   // by digest
 	artsOf    map[string][]*artifact // by function key, as listed in their fnKeys
-	objs      map[string]*object     // by object key
-	used      *list.List             // objects, least recently used first
+	fetches   fetches
+	objs      map[string]*object // by object key
+	used      *list.List         // objects, least recently used first
 	downloads []download
 	popular   popularity
 	failures  startFailures
