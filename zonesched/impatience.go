@@ -42,11 +42,12 @@ type impatience struct {
 // hasCaller reports whether somebody waits for the response, and may give up.
 func (c *call) hasCaller() bool { return !c.inv.Async && !c.inv.Batch }
 
-// notePatience learns from a call that completes with this code.
+// notePatience learns from a call that completes with this code, or continues without its caller.
 func (c *call) notePatience(now time.Time, code api.Code) {
-	if !c.hasCaller() {
+	if !c.hasCaller() || c.patienceNoted {
 		return
 	}
+	c.patienceNoted = true
 	p := &c.fn.impatience
 	if p.callers >= recentCallers && now.Sub(p.halvedAt) >= recentFor {
 		p.callers /= 2
