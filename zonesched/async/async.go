@@ -113,6 +113,8 @@ func (q *Queue) Step(now time.Time, ev *Event, out []Action) []Action {
 	case ev.Op.Gen != c.gen: // the action was abandoned
 	case ev.Kind == EvLoaded:
 		q.loaded(now, c, ev)
+	case ev.Kind == EvDelivered:
+		q.pace(c.fn)
 	case ev.Kind == EvResponse:
 		q.responded(now, c, ev.Response, ev.CatalogStale)
 	case ev.Kind == EvSaved:
@@ -150,7 +152,7 @@ func (q *Queue) Idle() bool { return q.running+q.checking == 0 }
 // Waiting returns how many calls of "tenant/name" wait for their turn.
 func (q *Queue) Waiting(function string) int {
 	if f := q.byName[function]; f != nil {
-		return len(f.waiting)
+		return len(f.lanes[0].waiting) + len(f.lanes[1].waiting) + len(f.lanes[2].waiting)
 	}
 	return 0
 }
@@ -164,13 +166,13 @@ func (q *Queue) FunctionOf(id string) string {
 }
 
 func (q *Queue) tick(now time.Time) {
-	for t := range q.timers.Expired(now) {
-		q.wake(now, q.calls[t.ID])
-	}
 	if !now.Before(q.tickAt) {
 		q.tickAt = now.Add(tickInterval)
 		q.refreshAll()
 		q.resumeStarted(now)
+	}
+	for t := range q.timers.Expired(now) { // last, since pace must not ask for attempts that the zone has yet to get
+		q.wake(now, q.calls[t.ID])
 	}
 }
 
@@ -183,7 +185,9 @@ func (q *Queue) stop() {
 		}
 	}
 	for _, f := range q.functions {
-		f.unchecked, f.checked = nil, 0
+		for i := range f.lanes {
+			f.lanes[i].unchecked, f.lanes[i].checked = nil, 0
+		}
 	}
 }
 
@@ -198,6 +202,7 @@ func (q *Queue) add(now time.Time, ev *Event) {
 			id: m.Call.ID, seq: m.Seq, fn: q.function(m.Call), accepted: m.Accepted, inherited: ev.Inherited,
 			budget: time.Duration(m.Call.BudgetMs) * time.Millisecond, bytes: m.Bytes,
 		}
+		c.lane = c.fn.laneOf(m.Call.Priority)
 		q.calls[c.id] = c
 		c.fn.calls++
 		if ev.Inherited {

@@ -24,6 +24,8 @@ type bed struct {
 	blind    bool     // the zone does not know what runs
 	onNodes  []string // attempts of earlier leaders
 	capacity int      // of the zone
+	// waits reports whether an attempt waits in the zone. If it is nil, the zone takes all calls.
+	waits func(id string) bool
 
 	seq      uint64
 	stream   map[string]*Message
@@ -71,12 +73,18 @@ func (b *bed) limit(n int, p api.AsyncPolicy) {
 }
 
 func (b *bed) step(ev Event) {
-	for _, a := range b.Step(b.now, &ev, nil) {
+	actions := b.Step(b.now, &ev, nil)
+	for _, a := range actions {
 		b.log = append(b.log, a.String())
 		if a.Kind == ActLoad && a.Op.ID == b.slow {
 			b.pending = append(b.pending, a)
 		} else {
 			b.act(a)
+		}
+	}
+	for _, a := range actions {
+		if a.Kind == ActRun {
+			b.step(Event{Kind: EvDelivered, Op: a.Op})
 		}
 	}
 }

@@ -24,7 +24,7 @@ type state uint8
 const (
 	idle      state = iota // in Queue.inherited, or forgotten
 	delayed                // until call.due
-	waiting                // in function.waiting
+	waiting                // in lane.waiting
 	starting               // in function.starting
 	running                // the zone has it
 	saving                 // its result is being stored
@@ -36,6 +36,7 @@ type call struct {
 	id        string
 	seq       uint64
 	fn        *function
+	lane      *lane
 	accepted  time.Time
 	budget    time.Duration // 0 means none
 	bytes     int
@@ -51,7 +52,7 @@ type call struct {
 	// storageFailed is set from a storage error until the next lookup, which waits for checkAt.
 	storageFailed bool
 	gen           uint64 // of the action in progress
-	pos           int    // in function.waiting
+	pos           int    // in lane.waiting
 
 	due, checkAt time.Time // it does not start before due, and is looked up at checkAt
 	queuedAt     time.Time // when it last became waiting
@@ -83,7 +84,7 @@ func (q *Queue) requeue(now time.Time, c *call) {
 	} else {
 		q.admit(c, false)
 		c.state, c.queuedAt = waiting, now
-		heap.Push(&c.fn.waiting, c)
+		heap.Push(&c.lane.waiting, c)
 		q.markReady(c.fn)
 	}
 	q.setTimer(c)
@@ -109,7 +110,7 @@ func (q *Queue) release(c *call) {
 // detach takes a call out of the place of its state.
 func (q *Queue) detach(c *call) {
 	if f := c.fn; c.state == waiting {
-		heap.Remove(&f.waiting, c.pos)
+		heap.Remove(&c.lane.waiting, c.pos)
 	} else if i := slices.Index(f.starting, c); i >= 0 {
 		f.starting = slices.Delete(f.starting, i, i+1)
 	}
@@ -216,7 +217,7 @@ func (q *Queue) start(now time.Time, c *call) {
 		c.held = min(now.Sub(c.accepted), now.Sub(c.due))
 	}
 	if !c.inherited {
-		f.unchecked = nil // they have all started
+		c.lane.unchecked = nil // they have all started
 	}
 	q.detach(c)
 	q.setSlot(c, runSlot)
@@ -257,8 +258,8 @@ func (q *Queue) loaded(now time.Time, c *call, ev *Event) {
 	}
 	c.msg, c.loading, c.storageFailed = ev.Message, false, false
 	if ev.Record.Response != nil || ev.Backoff.Retries > c.retries { // an earlier leader has started it
-		f.checked--
-		q.checkInherited(f)
+		c.lane.checked--
+		q.checkInherited(c.lane)
 	}
 	if ev.Backoff.Retries > c.retries {
 		c.retries, c.due = ev.Backoff.Retries, ev.Backoff.Due
@@ -299,9 +300,11 @@ func (q *Queue) runLoaded(now time.Time, f *function) {
 		c.state, c.attempt = running, c.nextAttempt(now)
 		q.setInZone(c, true)
 		q.emit(c, Action{Kind: ActRun, Attempt: c.attempt, Held: c.held})
-		if f.MaxRunning != nil && len(f.waiting) > 0 && f.waiting[0].msg == nil && f.waiting[0].bytes <= maxPrefetchBytes {
-			q.check(f.waiting[0]) // prefetches it
+		if next := f.head(); f.MaxRunning != nil && next != nil && next.msg == nil && next.bytes <= maxPrefetchBytes {
+			q.check(next) // prefetches it
 		}
+		c.lane.window--
+		c.lane.delivered = append(c.lane.delivered, c.attempt.ID)
 	}
 }
 

@@ -64,6 +64,8 @@ const (
 	EvFinished
 	// EvPurged means that all messages of Tenant were removed from the queue. Repeat it while Queue.Tenants has it.
 	EvPurged
+	// EvDelivered means that the zone has got the attempt of ActRun, and all others of the same step.
+	EvDelivered
 )
 
 // Event is what a Queue reacts to.

@@ -26,25 +26,25 @@ func (q *Queue) inherit(now time.Time) {
 	}
 	for _, c := range q.inherited {
 		q.requeue(now, c)
-		c.fn.unchecked = append(c.fn.unchecked, c)
+		c.lane.unchecked = append(c.lane.unchecked, c)
 		if q.startedBefore(c) { // so have all before it, however many an earlier leader allowed
-			c.fn.checked = -len(c.fn.unchecked)
+			c.lane.checked = -len(c.lane.unchecked)
 		}
-		q.checkInherited(c.fn)
+		q.checkInherited(c.lane)
 	}
 	if q.inherited = nil; q.scanned {
 		q.refreshAll()
 	}
 }
 
-// checkInherited looks up the oldest inherited calls of a function, even if they must wait: one may have a record whose
+// checkInherited looks up the oldest inherited calls of a lane, even if they must wait: one may have a record whose
 // follow-up is missing, or a backoff, and both expire. Only calls that had started can, and calls start in order. So it
 // looks up Config.MaxRunning of them, and one more for each that had started. That count begins after the last call
 // that the zone knows from an earlier leader, whose limit may have been far higher.
-func (q *Queue) checkInherited(f *function) {
-	for ; len(f.unchecked) > 0 && f.checked < q.cfg.MaxRunning; f.checked++ {
-		c := f.unchecked[0]
-		f.unchecked, q.suspects = f.unchecked[1:], append(q.suspects, c)
+func (q *Queue) checkInherited(l *lane) {
+	for ; len(l.unchecked) > 0 && l.checked < q.cfg.MaxRunning; l.checked++ {
+		c := l.unchecked[0]
+		l.unchecked, q.suspects = l.unchecked[1:], append(q.suspects, c)
 		q.check(c)
 		c.peek = c.wantsCheck
 	}

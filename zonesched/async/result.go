@@ -46,6 +46,8 @@ func Requeues(a *wire.Response) bool {
 // responded decides what becomes of a call after the zone's response.
 func (q *Queue) responded(now time.Time, c *call, a *wire.Response, catalogStale bool) {
 	q.setInZone(c, false)
+	c.lane.measure(a.Timing.RunMs)
+	q.pace(c.fn)
 	delay := time.Duration(max(a.RetryMs, 100)) * time.Millisecond
 	if lost(a) {
 		c.lost++

@@ -59,15 +59,12 @@ type function struct {
 	name     string
 	tenant   *tenant
 	calls    int
-	waiting  bySeq
+	lanes    [classes]lane
 	starting []*call // in the order in which the zone gets them
 	running  int     // calls with a runSlot
 	admitted int     // calls that count in Settings.MaxRunning
 	resumeAt time.Time
 	isReady  bool // it is in slots.ready
-	// See checkInherited.
-	unchecked []*call
-	checked   int
 }
 
 // function returns the function of a call, and adds it if it is new.
@@ -80,6 +77,7 @@ func (q *Queue) function(inv *api.Invocation) *function {
 	t.functions++
 	f := &function{Settings: q.zone.Settings(name), name: name, tenant: t}
 	q.tenants[t.name], q.byName[name], q.functions = t, f, append(q.functions, f)
+	q.pace(f)
 	return f
 }
 
@@ -88,6 +86,7 @@ func (q *Queue) refreshAll() {
 	q.functions = slices.DeleteFunc(q.functions, func(f *function) bool {
 		if f.calls > 0 {
 			q.refresh(f)
+			q.pace(f)
 			return false
 		}
 		delete(q.byName, f.name)
@@ -102,7 +101,7 @@ func (q *Queue) refreshAll() {
 func (q *Queue) refresh(f *function) {
 	maxAge, tenant := f.Async.MaxAgeMs, f.Tenant
 	if f.Settings = q.zone.Settings(f.name); f.Async.MaxAgeMs != maxAge || f.Tenant != tenant {
-		for _, c := range f.waiting {
+		for _, c := range slices.Concat(f.lanes[0].waiting, f.lanes[1].waiting, f.lanes[2].waiting) {
 			if f.Tenant.State == api.TenantDeleted { // its message is gone, so the lookup forgets it
 				q.check(c)
 			} else if c.slot == noSlot && !c.wantsCheck {
@@ -115,18 +114,19 @@ func (q *Queue) refresh(f *function) {
 
 // markReady makes schedule consider a function.
 func (q *Queue) markReady(f *function) {
-	if !f.isReady && len(f.waiting) > 0 {
+	if !f.isReady && f.head() != nil {
 		f.isReady = true
 		q.ready = slices.Insert(q.ready, min(q.readyAt, len(q.ready)), f) // the next search begins with it
 	}
 }
 
-// mayStart reports whether a function's oldest waiting call may start, if it gets a slot.
+// mayStart reports whether a function's head may start, if it gets a slot.
 func (q *Queue) mayStart(now time.Time, f *function) bool {
-	if len(f.waiting) == 0 || now.Before(f.resumeAt) || f.Tenant.blocked() {
+	c := f.head()
+	if c == nil || now.Before(f.resumeAt) || f.Tenant.blocked() {
 		return false
 	}
-	knowsOlder := f.waiting[0].inherited || q.scanned && len(q.inherited) == 0
+	knowsOlder := c.inherited || q.scanned && len(q.inherited) == 0
 	return f.MaxRunning == nil || f.admitted < *f.MaxRunning && knowsOlder
 }
 
@@ -137,7 +137,7 @@ func (q *Queue) schedule(now time.Time, thorough bool) {
 		if f == nil {
 			break
 		}
-		q.start(now, f.waiting[0])
+		q.start(now, f.head())
 	}
 	for len(q.checks) > 0 && q.checking < maxChecks {
 		c := q.checks[0]
@@ -200,7 +200,7 @@ func (q *Queue) withinShare(f *function, most int) bool {
 
 func (f *function) before(other *function) bool {
 	return cmp.Or(cmp.Compare(f.tenant.running, other.tenant.running), cmp.Compare(f.running, other.running),
-		cmp.Compare(f.waiting[0].seq, other.waiting[0].seq)) < 0
+		cmp.Compare(f.head().seq, other.head().seq)) < 0
 }
 
 func (q *Queue) setInZone(c *call, inZone bool) {

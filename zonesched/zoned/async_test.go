@@ -3,6 +3,7 @@ package zoned
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -186,5 +187,37 @@ func TestCancelAsynchronousCalls(t *testing.T) {
 				t.Fatalf("cancel of what may be a synchronous call: %v", err)
 			}
 		})
+	}
+}
+
+func TestVisitorPassesABacklog(t *testing.T) {
+	t.Parallel() // NATS needs real time
+	const backlog = 50
+	b := newBed(t)
+	q := b.queue(nil)
+	s := b.scheduler("a", func(c *Config, d *Deps) { d.Async, c.Sched.MaxWaiting = q, backlog/2 })
+	w := b.worker("n1", 1, s)
+	w.holdAll()
+	for i := range backlog {
+		b.must(q.Accept(b.ctx, invocation(strconv.Itoa(i), func(i *api.Invocation) { i.Async = true })))
+	}
+	awaitWaiting := func(inZone int) {
+		polltest.Until(t, "the backlog waits on disk", func() (ok bool) {
+			b.must(s.sched.Wait(b.ctx, func() {
+				ok = s.Sessions.Callers.Queue().Paced() == backlog-2 && s.sched.view.Waiting() == inZone
+			}))
+			return ok && len(w.ran()) == 1
+		})
+	}
+	awaitWaiting(1)
+	visitor := b.ask(b.ctx, s, invocation("visitor"))
+	awaitWaiting(2)
+	w.holdNone()
+	w.finish(w.ran()[0])
+	if a := b.answer(visitor); a.Code != api.CodeOK || slices.Index(w.ran(), "visitor") > 2 {
+		t.Errorf("%+v; the node ran %v", a, w.ran())
+	}
+	for i := range backlog {
+		b.ended(s, strconv.Itoa(i))
 	}
 }

@@ -229,7 +229,8 @@ func (s *scheduler) sendDigest() {
 		Zone: s.cfg.Zone, Tier: s.cfg.Sched.Tier, Region: s.cfg.Region, Site: s.cfg.Sched.Site,
 		SiteRole: s.cfg.Sched.SiteRole,
 		Epoch:    s.core.Epoch(), Seq: s.digestSeq,
-		Slots: load.Slots, Busy: load.Busy, Queued: load.Queued, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
+		Slots: load.Slots, Busy: load.Busy, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
+		Queued: load.Queued + s.sessions.Callers.Queue().Paced(), // the coordinator plans the overflow by it
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
 		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
 		Trial: c.TrialRuns(), Regions: s.regions.byDistance(), Drained: s.drained.Load(), Release: release(),

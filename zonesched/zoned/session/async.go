@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"fmt"
+	"math"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -89,6 +90,7 @@ type asyncRunner struct {
 
 var (
 	_ async.Inheritor = (*asyncRunner)(nil)
+	_ async.Pacer     = (*asyncRunner)(nil)
 	_ async.Sizer     = (*asyncRunner)(nil)
 )
 
@@ -130,6 +132,14 @@ func (r *asyncRunner) AsyncCapacity() int {
 	return r.Deps.AsyncCapacity()
 }
 
+// AsyncWindow implements async.Pacer.
+func (r *asyncRunner) AsyncWindow(attempts []string, runMs float64) (waiting []string, window int) {
+	if r.Deps.AsyncWindow == nil {
+		return nil, math.MaxInt16
+	}
+	return r.Deps.AsyncWindow(attempts, runMs)
+}
+
 // step gives the core an event, and carries out its actions.
 func (r *asyncRunner) step(ev *async.Event) {
 	if r.fetching != nil && r.fetching.Err() != nil {
@@ -152,6 +162,11 @@ func (r *asyncRunner) step(ev *async.Event) {
 					r.Loop.Ack(node, a.Response.ID)
 				}
 			}
+		}
+	}
+	for i := range actions {
+		if a := &actions[i]; a.Kind == async.ActRun {
+			r.step(&async.Event{Kind: async.EvDelivered, Op: a.Op})
 		}
 	}
 }

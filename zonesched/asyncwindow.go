@@ -1,0 +1,38 @@
+package zonesched
+
+import "slices"
+
+const (
+	// asyncAheadMs is how much of a function's backlog waits in the zone, as work for each of its running calls. It keeps
+	// the slots busy while further calls are read from disk, and is what a synchronous call finds ahead of it.
+	asyncAheadMs = 250
+	// asyncScaleOutMs is the same for each slot while the function could scale out. It is well below minLongWait.
+	asyncScaleOutMs = 2000
+)
+
+// AsyncWindow returns those of a function's asynchronous attempts that still wait, and how many more the zone should
+// get now. The attempts are in order of arrival, and run for about runMs each. It reuses their slice.
+func (in *Inspector) AsyncWindow(attempts []string, runMs float64) (waiting []string, window int) {
+	waiting = slices.DeleteFunc(attempts, func(id string) bool {
+		c := in.calls[id]
+		return c == nil || c.state != callWaiting && c.state != callParked
+	})
+	if len(waiting) == 0 {
+		return waiting, 1 + int(asyncAheadMs/runMs)
+	}
+	newest := in.calls[waiting[len(waiting)-1]]
+	f := newest.fn
+	enough := 1 + int(float64(max(f.h.refs, 1))*asyncAheadMs/runMs)
+	if f.spec.Batching { // the next batch must be complete
+		enough += f.spec.CallsPerSandbox()
+	}
+	most := enough
+	// It has declined a free slot or another zone. Only a longer queue makes a start or a forward worth its cost.
+	if newest.delayed || newest.compared.Zone != "" {
+		most += int(float64(in.fleet.totals.slots) * max(asyncScaleOutMs/runMs, 1) / float64(max(in.queue.functions, 1)))
+	}
+	if f.model != "" { // servers load and evict models by the length of their queues
+		return waiting, enough
+	}
+	return waiting, min(most-len(waiting), enough)
+}
