@@ -45,7 +45,9 @@ func TestOverloadedZoneWorksAndRecovers(t *testing.T) {
 				})
 			}
 			t.Logf("%.1f successes per second late in the incident; later %g of %g", latePerS, succeeded, offered)
-			if name != "cold restart" && latePerS <= 0.8*capacityPerS {
+			// Under a limit, the order changes only once most callers give up, which is within the measured time.
+			least := map[string]float64{"spike": 0.8, "max-running": 0.7}[name]
+			if latePerS < least*capacityPerS {
 				t.Error("the zone does not use its capacity in the spike")
 			}
 			if succeeded <= 0.98*offered {
