@@ -342,7 +342,7 @@ func (in *Inspector) Limits(function string) []zoneview.Limit {
 	return out
 }
 
-// Backlogged returns the record of an asynchronous call that is still in its queue because of a limit.
+// Backlogged returns the record of an asynchronous call that is still in its queue.
 func (in *Inspector) Backlogged(id, function string) (record.Decision, bool) {
 	f := in.fleet.fns[function]
 	if f == nil {
@@ -350,12 +350,11 @@ func (in *Inspector) Backlogged(id, function string) (record.Decision, bool) {
 	}
 	var reached record.Limit
 	switch {
+	case f.waiting() > 0 && f.h.limit.hasCapacity(): // it is paced, see AsyncWindow
 	case f.h.limit != nil:
 		reached = record.Limit{MaxRunning: f.h.limit.max, Reached: true}
 	case f.account != nil && f.account.Limits.MaxRunning > 0:
 		reached = record.Limit{MaxRunning: f.account.Limits.MaxRunning, OfTenant: true, Reached: true}
-	default:
-		return record.Decision{}, false
 	}
 	d := record.New(id)
 	d.Function, d.Version, d.Policy, d.Async = f.name, f.spec.Version, in.policies.configured.Name(), true

@@ -3,6 +3,7 @@ package zonesched
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -78,8 +79,8 @@ func (fl *fleet) nestingOf(c *call, calls map[string]*call) nesting {
 // is its tenant; both may be nil.
 func (c *call) shiftRejection(now time.Time, r *rejection, u *usage) *rejection {
 	if c.nested.isFavored() {
-		pileUp := r != nil && u != nil && len(u.nested) > 0 && now.Sub(u.nested[0].arrived) > stallWait
-		if pileUp {
+		pilesUp := func(w *call) bool { return w.nested.root == c.nested.root && now.Sub(w.arrived) > stallWait }
+		if r != nil && u != nil && slices.ContainsFunc(u.nested, pilesUp) {
 			c.nested.root.nested.owe(now)
 		}
 		return nil

@@ -28,7 +28,7 @@ type stuckness struct {
 	isStuck   bool
 	seenAt    time.Time // when most were last overdue
 	successes uint32    // function.runMs.n at that time
-	balance   int       // overdue calls minus the others; only valid during findStuck
+	balance   int       // overdue calls minus the others; 0 outside findStuck
 }
 
 // stuckLoad is what stuck functions hold of a profile's nodes.
@@ -41,22 +41,20 @@ type stuckLoad struct {
 // findStuck runs once a tick.
 func (fl *fleet) findStuck(now time.Time) {
 	suspects := fl.stuck
-	for _, f := range suspects {
-		f.stuck.balance = 0
-	}
-	fl.eachRunning(func(_ *node, f *function, _ *running) { f.stuck.balance = 0 })
 	fl.eachRunning(func(_ *node, f *function, r *running) { f.stuck.balance += r.overdueVote(now, f) })
 	for _, p := range fl.profiles {
 		p.stuck = stuckLoad{}
 	}
 	fl.eachRunning(func(n *node, f *function, r *running) {
-		if f.stuck.balance > 0 && !f.stuck.isStuck {
+		if f.stuck.balance > 1 && !f.stuck.isStuck { // one slow call proves nothing
 			f.stuck.isStuck = true
 			suspects = append(suspects, f)
 		}
 		if f.stuck.isStuck {
 			n.profile.stuck.add(r, 1)
 			n.profile.stuck.calls++
+		} else {
+			f.stuck.balance = 0
 		}
 	})
 	for _, f := range suspects {
@@ -65,6 +63,7 @@ func (fl *fleet) findStuck(now time.Time) {
 			s.seenAt = now
 			s.successes = f.runMs.n
 		}
+		s.balance = 0
 		hasRecovered := now.Sub(s.seenAt) >= stuckFor && f.runMs.n != s.successes
 		s.isStuck = !hasRecovered && now.Sub(f.lastAt) < neighborFor+f.spec.Timeout
 	}
@@ -85,8 +84,12 @@ func (fl *fleet) eachRunning(visit func(*node, *function, *running)) {
 }
 
 func (fl *fleet) findNeighbors(now time.Time) {
+	isStuck := map[string]bool{} // in any version
+	for _, f := range fl.stuck {
+		isStuck[f.name] = true
+	}
 	for _, f := range fl.fns {
-		if f.stuck.isStuck || now.Sub(f.lastAt) > neighborFor {
+		if now.Sub(f.lastAt) > neighborFor || isStuck[f.name] {
 			continue
 		}
 		for _, p := range f.on {

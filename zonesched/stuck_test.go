@@ -32,6 +32,7 @@ func TestStuckFunctionLeavesHeadroom(t *testing.T) {
 			}
 			if !c.unmeasured {
 				w.call("")
+				w.z.fleet.fns["t/f"].newVersion = false // these starts take no time, and are not measured
 			}
 			for i := range 20 {
 				w.begin(fmt.Sprint("c", i), "")
@@ -53,15 +54,30 @@ func TestStuckFunctionLeavesHeadroom(t *testing.T) {
 	}
 }
 
-func TestStuckFunctionRunsOneCall(t *testing.T) {
-	w := newWired(t, 1, 1, nil)
+func TestOneSlowCallIsNotStuck(t *testing.T) {
+	w := newWired(t, 1, 2, func(f *api.Function) { f.DelayOff = true })
 	w.z.fleet.fns["t/deadline"].arrival(w.now)
 	w.call("")
+	w.z.fleet.fns["t/f"].newVersion = false // these starts take no time, and are not measured
+	w.begin("slow", "")
+	w.tickAfter(1500 * time.Millisecond)
+	if w.begin("next", "") == "" {
+		t.Error("the next call waits")
+	}
+}
+
+func TestStuckFunctionRunsOneCall(t *testing.T) {
+	w := newWired(t, 1, 2, func(f *api.Function) { f.DelayOff = true })
+	w.z.fleet.fns["t/deadline"].arrival(w.now)
+	w.call("")
+	w.z.fleet.fns["t/f"].newVersion = false // these starts take no time, and are not measured
 	w.begin("a", "")
 	w.begin("b", "")
 	w.tickAfter(1500 * time.Millisecond)
 	w.end("a")
-	if !w.z.fleet.fns["t/f"].stuck.isStuck || w.in["b"] == "" {
+	w.end("b")
+	w.toZone(&Event{Kind: EvArrive, Call: &api.Invocation{ID: "other", Tenant: "t", Function: "deadline"}})
+	if !w.z.fleet.fns["t/f"].stuck.isStuck || w.begin("c", "") == "" {
 		t.Errorf("%+v, %v", w.z.fleet.fns["t/f"].stuck, w.in)
 	}
 }

@@ -43,8 +43,7 @@ func TestIntegrationBenchProxies(t *testing.T) {
 }
 
 // HAProxy accepts the configurations for a spike, and only successes count.
-func TestIntegrationBenchProxiesSpike(t *testing.T) {
-	t.Parallel()
+func TestIntegrationBenchProxiesSpike(t *testing.T) { // not parallel, since it counts within windows of real time
 	needtest.Programs(t, "haproxy")
 	cmd := exec.CommandContext(t.Context(), progtest.WithoutRace(t, "cmd/rubato"),
 		"bench", "proxies", "--only", "spike", "--duration", "5s", "-o", "json")

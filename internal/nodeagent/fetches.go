@@ -1,6 +1,9 @@
 package nodeagent
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // A fetch continues after its callers have left, since their retries need the same input. But on a full link, each
 // further fetch slows all others down, until none completes before its caller leaves. So while abandoned fetches are in
@@ -13,16 +16,18 @@ const (
 	similarSize = 4
 	// resumedPerFetch is how many deferred fetches begin when another one completes.
 	resumedPerFetch = 2
+	// defersFor is the age from which a fetch defers nothing: it may have stalled at its source, on an idle link.
+	defersFor = 10 * time.Second
 )
 
 // fetches are the inputs that are not present yet, in order of arrival.
 type fetches struct{ running, deferred []*object }
 
 // defers reports whether the fetch of o must wait.
-func (f *fetches) defers(o *object) bool {
+func (f *fetches) defers(now time.Time, o *object) bool {
 	abandoned := 0
 	for _, other := range f.running {
-		if other.pins == 0 && other.bytes <= similarSize*o.bytes {
+		if other.pins == 0 && other.bytes <= similarSize*o.bytes && now.Sub(other.fetchAt) < defersFor {
 			abandoned++
 		}
 	}
@@ -31,24 +36,24 @@ func (f *fetches) defers(o *object) bool {
 
 // fetch begins or defers the fetch of an input of r.
 func (n *Node) fetch(o *object, r *run, out []Action) []Action {
-	if n.fetches.defers(o) {
+	if n.fetches.defers(n.now, o) {
 		n.fetches.deferred = append(n.fetches.deferred, o)
 		n.bytes -= o.bytes // it must not evict anything yet
 		return out
 	}
+	o.fetchAt = n.now
 	n.fetches.running = append(n.fetches.running, o)
 	out = n.announce(n.trim(out)) // otherwise calls would come for evicted objects until this one completes
 	return append(out, Action{Kind: ActFetch, Key: o.key, Bytes: o.bytes, Run: r.m})
 }
 
-// resumeFetches is called when the fetch of done has completed. While a fetch is deferred, another one is always in
-// progress, so none waits forever.
+// resumeFetches is called when the fetch of done has completed, and with nil at each tick.
 func (n *Node) resumeFetches(done *object, out []Action) []Action {
 	f := &n.fetches
 	f.running = slices.DeleteFunc(f.running, func(o *object) bool { return o == done })
 	left := resumedPerFetch
 	for i := len(f.deferred) - 1; i >= 0 && left > 0; i-- {
-		if o := f.deferred[i]; !f.defers(o) {
+		if o := f.deferred[i]; !f.defers(n.now, o) {
 			n.undefer(i)
 			out = n.fetch(o, o.waiting[len(o.waiting)-1], out)
 			left--

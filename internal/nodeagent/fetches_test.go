@@ -39,7 +39,12 @@ func TestAbandonedFetchesDeferOthers(t *testing.T) {
 	fetches(b.step(Event{Kind: EvFetched, Key: "c"}))
 	fetches(b.step(Event{Kind: EvFetched, Key: "a"}), "f", "e")
 	fetches(b.step(Event{Kind: EvFetched, Key: "b", Err: "lost"}), "d")
-	if b.n.bytes != 5010 {
+	leave("d")
+	leave("e")
+	fetches(read("g", 1000))
+	b.now = b.now.Add(defersFor)
+	fetches(b.step(Event{Kind: EvTick}), "g")
+	if b.n.bytes != 6010 {
 		t.Errorf("%d bytes are counted", b.n.bytes)
 	}
 }

@@ -183,6 +183,7 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		n.replaced.expire(now)
 		n.expireDownloads(now)
 		n.expireRetransmissions(now)
+		out = n.resumeFetches(nil, out)
 		out = n.expire(now, out)
 		out = n.relieveHost(now, ev.ShortMB, out)
 		out = n.resend(now, out)

@@ -71,14 +71,18 @@ func (q *Queue) Paced() (n int) {
 	return min(n, max(q.limit()-q.running, 0))
 }
 
-// head returns the oldest waiting call for which the zone has capacity, or nil.
+// head returns the oldest waiting call for which the zone has capacity, or nil. A lane is passed only while its calls
+// wait in the zone, and never under a concurrency limit, which promises the order of arrival.
 func (f *function) head() (oldest *call) {
 	for i := range f.lanes {
 		l := &f.lanes[i]
-		open := len(l.waiting) > 0 && len(f.starting) < l.window
-		if open && (oldest == nil || l.waiting[0].seq < oldest.seq) {
+		isPassed := len(f.starting) >= l.window && len(l.delivered) > 0 && f.MaxRunning == nil
+		if len(l.waiting) > 0 && !isPassed && (oldest == nil || l.waiting[0].seq < oldest.seq) {
 			oldest = l.waiting[0]
 		}
+	}
+	if oldest == nil || len(f.starting) >= oldest.lane.window {
+		return nil
 	}
 	return oldest
 }

@@ -66,3 +66,11 @@ func TestLimitOfOneKeepsTheOrderAcrossLanes(t *testing.T) {
 	}
 	b.wantRan(ids...)
 }
+
+func TestNoLanePassesUnderALimit(t *testing.T) {
+	b := newBacklog(t)
+	b.limit(8, api.AsyncPolicy{})
+	b.wait(time.Second)
+	b.acceptCall(&api.Invocation{ID: "urgent", Tenant: "t", Function: "f", Priority: 7})
+	b.wantRan("c0", "c1")
+}

@@ -89,6 +89,8 @@ func (d *Decision) explainChoice(t *text) {
 	case d.Forward.Reason == ForwardPinned:
 		d.explainWhyForwarded(t, false)
 	case d.Forward.Reason == ForwardHomeZone && d.Clause == "": // see explainHome
+	case d.Clause == "" && d.Async && !d.Ended && d.Kind == api.DecisionQueued.String():
+		t.say("It is waiting in the backlog of asynchronous calls, until the zone has capacity for it.")
 	case d.Clause == "":
 		t.say("No decision was made, or its record is no longer retained.")
 	case late:

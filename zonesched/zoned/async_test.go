@@ -210,6 +210,12 @@ func TestVisitorPassesABacklog(t *testing.T) {
 		})
 	}
 	awaitWaiting(1)
+	b.must(s.sched.Wait(b.ctx, func() {
+		d, _ := s.sched.view.Backlogged("40", s.Sessions.Callers.Queue().FunctionOf("40"))
+		if load := s.sched.load(); !strings.Contains(d.Explain(), "in the backlog") || load.Queued != backlog-1 {
+			t.Errorf("%+v: %s", load, d.Explain())
+		}
+	}))
 	visitor := b.ask(b.ctx, s, invocation("visitor"))
 	awaitWaiting(2)
 	w.holdNone()

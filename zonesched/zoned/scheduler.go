@@ -213,7 +213,7 @@ func (s *scheduler) tick() {
 	s.broadcastDenyList(time.Now())
 	if c := s.view; s.leads() {
 		results := s.sessions.Callers.Core.Retention(time.Now())
-		s.stats.Store(&Stats{c.Counters(), c.Load(), c.Usage(), c.WaitingBreaker(), c.ForestBreaker(), results})
+		s.stats.Store(&Stats{c.Counters(), s.load(), c.Usage(), c.WaitingBreaker(), c.ForestBreaker(), results})
 		s.failing.Store(new(c.FailingNodes()))
 	}
 }
@@ -223,14 +223,13 @@ func (s *scheduler) sendDigest() {
 	if !s.leads() {
 		return
 	}
-	c, load := s.view, s.view.Load()
+	c, load := s.view, s.load()
 	s.digestSeq++
 	d := api.Digest{
 		Zone: s.cfg.Zone, Tier: s.cfg.Sched.Tier, Region: s.cfg.Region, Site: s.cfg.Sched.Site,
 		SiteRole: s.cfg.Sched.SiteRole,
 		Epoch:    s.core.Epoch(), Seq: s.digestSeq,
-		Slots: load.Slots, Busy: load.Busy, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
-		Queued: load.Queued + s.sessions.Callers.Queue().Paced(), // the coordinator plans the overflow by it
+		Slots: load.Slots, Busy: load.Busy, Queued: load.Queued, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
 		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
 		Trial: c.TrialRuns(), Regions: s.regions.byDistance(), Drained: s.drained.Load(), Release: release(),
@@ -246,3 +245,10 @@ func (s *scheduler) sendDigest() {
 
 // release returns api.Digest.Release.
 var release = sync.OnceValue(func() string { return ops.CurrentBuild().Short() })
+
+// load counts the paced asynchronous calls as queued, since alerts and the plan for overflow must see a backlog.
+func (s *scheduler) load() zoneview.Load {
+	load := s.view.Load()
+	load.Queued += s.sessions.Callers.Queue().Paced()
+	return load
+}
