@@ -17,11 +17,13 @@ func (in *Inspector) IdleWaits(now time.Time) (all []IdleWait) {
 		if len(n.running) > 0 || !n.health.serves() {
 			continue
 		}
-		for _, c := range in.queue.waiting {
+		for i, c := range in.queue.waiting {
 			suits := n.fits(c.fn) && n.spec.memMB >= c.fn.leastMB() && !c.fn.spec.SingleServer
 			isHeld := c.skips(n) || c.leavesHeadroom(n) || n.needsDownload(now, c.fn, n.sandbox(c.fn.h))
+			// Only the oldest calls decide again when a slot stays free, and speak for those behind them.
+			isChosen := c.fallback != nil || i >= redoScan && c.lane.calls[0].fallback != nil
 			if suits && !isHeld {
-				all = append(all, IdleWait{c.inv.ID, n.name, now.Sub(c.arrived), c.fallback != nil})
+				all = append(all, IdleWait{c.inv.ID, n.name, now.Sub(c.arrived), isChosen})
 			}
 		}
 	}

@@ -83,6 +83,10 @@ func sum[T any](all []T, of func(*T) float64) (total float64) {
 func draw(seed uint64) *zone {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
 	z := &zone{seed: seed, has: map[string]bool{}, nodes: d.whole(2, 40), functions: d.whole(2, 100)}
+	if isLarge(seed) {
+		z.nodes = max(z.nodes, 12)
+		defer z.enlarge(d)
+	}
 	z.load = d.linear(0.1, 0.8)
 	if d.chance(0.15) {
 		z.load = d.linear(0.8, 1.2)
@@ -97,6 +101,9 @@ func draw(seed uint64) *zone {
 	if i := d.IntN(10); i < len(events) {
 		z.has[events[i]] = true
 	}
+	if isLarge(seed) && d.chance(0.2) {
+		z.has["slowdown"] = true
+	}
 	for attempt := 1; !z.drawDetails(d); attempt++ {
 		switch {
 		case attempt%100 > 0:
@@ -107,6 +114,21 @@ func draw(seed uint64) *zone {
 		}
 	}
 	return z
+}
+
+// isLarge reports whether the seed is that of a zone of over 32 nodes, where decisions see only a sample.
+func isLarge(seed uint64) bool { return seed > 100_000 && seed <= 200_000 }
+
+// enlarge multiplies nodes and calls, and may let some nodes fail calls.
+func (z *zone) enlarge(d dice) {
+	times := math.Ceil(d.log(36, 72) / z.nodes)
+	for i := range z.classes {
+		z.classes[i].count *= times
+	}
+	z.nodes *= times
+	z.rate *= times
+	z.storeMbps *= times
+	z.has["sick"] = d.chance(0.2)
 }
 
 // drawDetails reports whether the run is small enough.

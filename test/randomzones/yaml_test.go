@@ -53,6 +53,9 @@ func (z *zone) yaml(tinyForest bool) string {
 		z.writeNodes(w, &z.classes[i])
 	}
 	fmt.Fprint(w, "changes:\n")
+	if z.has["sick"] {
+		fmt.Fprintf(w, "  - {at: %gs, class: %s, sick: {fail: 0.5, nodes: 2}}\n", z.warmup, z.classes[0].name)
+	}
 	if z.has["step"] {
 		fmt.Fprintf(w, "  - {at: %s, rate: 3}\n", ms(1.5*z.warmup))
 	}
