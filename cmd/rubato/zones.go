@@ -33,8 +33,12 @@ func zoneState(z *coordinator.ZoneStatus) string {
 	return coordinator.ZoneLive
 }
 
+// maxWideZones is the number of zones up to which a zone's row names other zones.
+const maxWideZones = 8
+
 func newZones(g *globals) *cobra.Command {
-	return &cobra.Command{
+	var wide bool
+	cmd := &cobra.Command{
 		Use: "zones", Short: "List zones, their leaders and the share of calls that each may forward",
 		Args:    cobra.NoArgs,
 		Example: "  rubato zones -o json",
@@ -43,9 +47,16 @@ func newZones(g *globals) *cobra.Command {
 			if err := c.Look(ctx, "zones", &s); err != nil {
 				return err
 			}
-			heading := "ZONE\tTIER\tREGION\tSTATE\tEPOCH\tBUSY\tQUEUED\tDELAYED\tPOLICY\tMAY SEND TO"
+			heading := "ZONE\tTIER\tREGION\tSTATE\tEPOCH\tBUSY\tQUEUED\tDELAYED\tPOLICY"
+			narrow := !wide && len(s.Zones) > maxWideZones
+			if !narrow {
+				heading += "\tMAY SEND TO"
+			}
+			fixed := strings.Count(heading, "\t") + 1
 			columns := slices.DeleteFunc(optionalColumns(), func(c zoneColumn) bool {
-				return !slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return c.cell(&z.Digest) != "" })
+				used := slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return c.cell(&z.Digest) != "" })
+				namesZones := c.heading == "LINK SPEED" || c.heading == "FASTER ZONES"
+				return !used || (narrow && namesZones)
 			})
 			hasSites := slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return z.Digest.Site != "" })
 			for _, c := range columns {
@@ -58,7 +69,7 @@ func newZones(g *globals) *cobra.Command {
 				all := slices.Concat(s.Zones, s.Unlinked)
 				for i := range all {
 					z := &all[i]
-					cells := zoneCells(z, s.Shares)
+					cells := zoneCells(z, s.Shares)[:fixed]
 					for _, c := range columns {
 						cell := c.cell(&z.Digest)
 						if cell == "" || z.Stale {
@@ -74,6 +85,8 @@ func newZones(g *globals) *cobra.Command {
 			})
 		}),
 	}
+	cmd.Flags().BoolVar(&wide, "wide", false, fmt.Sprintf("show each share and link, even above %d zones", maxWideZones))
+	return cmd
 }
 
 // zoneCells returns a zone's row, without the columns of optionalColumns.

@@ -196,8 +196,9 @@ func TestFindings(t *testing.T) {
 		{"silent zone", func(g []gatewayResponse) {
 			g[b].Report.Zones = append(g[b].Report.Zones,
 				coordinator.ZoneStatus{Name: "core", State: coordinator.ZoneSilent},
-				coordinator.ZoneStatus{Name: "x", State: coordinator.ZoneLive})
-		}, nil, []string{"PROBLEM  zone core: is silent", "SKIPPED  zone x. Add one of its gateways"}, 1},
+				coordinator.ZoneStatus{Name: "x", State: coordinator.ZoneLive},
+				coordinator.ZoneStatus{Name: "y", State: coordinator.ZoneLive})
+		}, nil, []string{"PROBLEM  zone core: is silent", "SKIPPED  zone x, y. Add a gateway of each"}, 1},
 		{"two of three machines lost", func(g []gatewayResponse) {
 			g[0], g[2] = gatewayResponse{URL: "https://a", Err: context.DeadlineExceeded}, gatewayResponse{URL: "https://c",
 				Err: context.DeadlineExceeded}

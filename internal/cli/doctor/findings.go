@@ -167,8 +167,18 @@ func (d *Diagnosis) Text(width int) string {
 	if len(fine) > 0 {
 		block("FINE", strings.Join(fine, ", "))
 	}
+	var zones []string
 	for _, s := range d.Unchecked {
-		block("SKIPPED", s)
+		if zone, ok := strings.CutSuffix(s, addGateway); ok {
+			zones = append(zones, zone)
+		} else {
+			block("SKIPPED", s)
+		}
+	}
+	if len(zones) == 1 {
+		block("SKIPPED", zones[0]+addGateway)
+	} else if len(zones) > 1 {
+		block("SKIPPED", joinPlaces(zones)+". Add a gateway of each to --server.")
 	}
 	return b.String()
 }

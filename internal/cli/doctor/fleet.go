@@ -10,6 +10,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
+const addGateway = ". Add one of its gateways to --server." // follows the name of an unchecked zone
+
 const revokeFix = "If it is gone for good, lock it out: rubato revoke site NAME"
 
 // fleet checks the zones that the coordinators list in a report. asked are those that have a report of their own.
@@ -50,7 +52,7 @@ func (c *checker) liveZone(r *report.Report, z *coordinator.ZoneStatus) {
 	c.pendingElsewhere(z)
 	switch {
 	case places.Of(&z.Digest).Trusted():
-		c.skipped("zone %s. Add one of its gateways to --server.", z.Name)
+		c.skipped("zone %s%s", z.Name, addGateway)
 	case z.Digest.Health == nil:
 		c.add(severityNote, "zone "+z.Name, "is online, but its release reports no problems to the hub",
 			`Upgrade it. Until then, run "rubato doctor" at its site.`)
