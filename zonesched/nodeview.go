@@ -103,6 +103,7 @@ func (in *Inspector) nodeView(now time.Time, n *node) zoneview.Node {
 	if n.health.cleared {
 		v.KeptFor = in.queue.clearing.c.inv.ID
 	}
+	v.Sandboxes = slices.Grow(v.Sandboxes, len(n.holdings))
 	for i := range n.holdings {
 		s, places := n.holdings[i].box(), 1
 		if s.h.fn != nil {

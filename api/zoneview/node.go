@@ -60,6 +60,22 @@ type Node struct {
 	Failing *Failing `json:"failing,omitempty"`
 	// Downloads are the large downloads of code that are in progress.
 	Downloads []Download `json:"downloads,omitempty"`
+	// IdleSandboxes and BusySandboxes are set by SumSandboxes.
+	IdleSandboxes int `json:"idle_sandboxes,omitempty"`
+	BusySandboxes int `json:"busy_sandboxes,omitempty"`
+}
+
+// SumSandboxes replaces the Sandboxes of nodes by their totals. Model servers keep theirs, which stand for models.
+func SumSandboxes(nodes []Node) {
+	for i := range nodes {
+		if n := &nodes[i]; n.Server == nil {
+			for _, s := range n.Sandboxes {
+				n.IdleSandboxes += s.Idle
+				n.BusySandboxes += s.Busy
+			}
+			n.Sandboxes = nil
+		}
+	}
 }
 
 // Failing are the functions that fail or hang on a node, and succeed on others.

@@ -47,20 +47,18 @@ type status struct {
 
 // OtherZones returns the names of all zones that the coordinator knows, except this one.
 func (c *Client) OtherZones(ctx context.Context) (names []string, err error) {
-	s, err := queryCoordinator[status](ctx, c, "status", "")
-	for _, z := range s.Zones {
-		if z.Name != c.zone {
-			names = append(names, z.Name)
-		}
-	}
-	return names, err
+	return c.zonesWhere(ctx, func(zone string, _ places.Place) bool { return zone != c.zone })
 }
 
 // OtherWorkingZones is OtherZones without those of a hub that has no nodes.
 func (c *Client) OtherWorkingZones(ctx context.Context) (names []string, err error) {
+	return c.zonesWhere(ctx, func(zone string, p places.Place) bool { return zone != c.zone && p.RunsFunctions() })
+}
+
+func (c *Client) zonesWhere(ctx context.Context, wanted func(string, places.Place) bool) (names []string, _ error) {
 	s, err := queryCoordinator[status](ctx, c, "status", "")
 	for i := range s.Zones {
-		if z := &s.Zones[i]; z.Name != c.zone && places.Of(&z.Digest).RunsFunctions() {
+		if z := &s.Zones[i]; wanted(z.Name, places.Of(&z.Digest)) {
 			names = append(names, z.Name)
 		}
 	}
@@ -75,13 +73,7 @@ func (c *Client) IsJoined(zone string) bool {
 
 // EdgeSitesRun reports whether the coordinator knows a zone at an edge site that may run functions of a tenant.
 func (c *Client) EdgeSitesRun(ctx context.Context, tenant string) (bool, error) {
-	s, err := queryCoordinator[status](ctx, c, "status", "")
-	var zones []string
-	for i := range s.Zones {
-		if !places.Of(&s.Zones[i].Digest).Trusted() {
-			zones = append(zones, s.Zones[i].Name)
-		}
-	}
+	zones, err := c.zonesWhere(ctx, func(_ string, p places.Place) bool { return !p.Trusted() })
 	return len(c.Hosting(zones, tenant)) > 0, err
 }
 

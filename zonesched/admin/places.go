@@ -7,6 +7,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/places"
+	"github.com/rubato-faas/rubato/zonesched/internal/query"
 )
 
 // OfflineZones returns the other zones that may have a tenant, and do not report to the coordinators.
@@ -48,6 +49,30 @@ func (c *Client) OtherPlaces(ctx context.Context, own places.Place, tenant strin
 		zones = append(zones, byPlace[place])
 	}
 	return zones, err
+}
+
+// LetterTotal returns the number of dead letters at this place, and the other zone that has counted them, or "". It
+// asks last, and then the zones whose names sort before this one's, so the first that can count soon counts alone.
+func (c *Client) LetterTotal(ctx context.Context, own places.Place, last string) (total uint32, zone string) {
+	if !own.Trusted() { // the list of zones would cross the link of every edge site
+		return 0, ""
+	}
+	if last != "" {
+		if n, err := ask(ctx, c, last, QueryLetterTotal, query.None{}); err == nil && n != nil {
+			return *n, last
+		}
+	}
+	s, _ := queryCoordinator[status](ctx, c, "status", "") // without it, the caller counts
+	for i := range s.Zones {
+		z := &s.Zones[i]
+		if z.Stale || z.Name >= c.zone || places.Of(&z.Digest) != own {
+			continue
+		}
+		if n, err := ask(ctx, c, z.Name, QueryLetterTotal, query.None{}); err == nil && n != nil {
+			return *n, z.Name
+		}
+	}
+	return 0, ""
 }
 
 // placeName lets a zone stand for its place if it has not reported since the coordinator started.

@@ -131,4 +131,6 @@ func sendAllQueries(ctx context.Context, t *testing.T, c *Client) {
 	ok(c.Problems(ctx, "z"))
 	ok(ask(ctx, c, "z", QueryRuns, "t/f"))
 	ok(c.Certificates(ctx, "z", Renewal{Machine: "m", Certificates: api.Certificates{"cert.pem": "x"}}))
+	ok(c.ShortNodes(ctx, "z"))
+	ok(ask(ctx, c, "z", QueryLetterTotal, query.None{}))
 }

@@ -33,6 +33,7 @@ const (
 // health has those parts of api.ZoneHealth that need I/O, so that the loop only reads them.
 type health struct {
 	letters atomic.Uint32
+	listed  atomic.Bool // letters is from this leader's own latest listing
 	disk    atomic.Pointer[api.DiskMark]
 	skew    func() time.Duration // hubclock.Clock.Skew; nil unless this is an edge site
 }
@@ -73,17 +74,25 @@ func (s *scheduler) problems() zoneview.Problems {
 }
 
 // countLetters keeps the number of dead letters up to date until the term is over. After an error the last one stays.
-func (e *env) countLetters(term context.Context) {
-	for term.Err() == nil {
-		began, n := time.Now(), uint32(0)
-		err := e.deps.Objects.Each(term, "t/", func(info objectstore.Info) {
-			if objectstore.IsDeadLetter(info.Key) {
-				n++
-			}
-		})
-		if err == nil {
-			e.health.letters.Store(n)
+// The zones of a place share their bucket, so a leader lists it only if it gets no count from another one.
+func (d *Daemon) countLetters(term context.Context) {
+	defer d.health.listed.Store(false)
+	for counter := ""; term.Err() == nil; {
+		var n uint32
+		var err error
+		n, counter = d.Admin.LetterTotal(term, d.place(), counter)
+		began := time.Now()
+		if counter == "" {
+			err = d.deps.Objects.Each(term, "t/", func(info objectstore.Info) {
+				if objectstore.IsDeadLetter(info.Key) {
+					n++
+				}
+			})
 		}
+		if err == nil {
+			d.health.letters.Store(n)
+		}
+		d.health.listed.Store(counter == "" && err == nil)
 		tasks.Sleep(term, min(max(lettersInterval, lettersPause*time.Since(began)), time.Hour))
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -31,7 +32,7 @@ func TestStandbyListsMoreNodesThanFitIntoAMessage(t *testing.T) {
 				noise := make([]byte, 200) // long names do not compress, so few of them are enough
 				_, _ = random.Read(noise)
 				name := "t/f" + base64.RawURLEncoding.EncodeToString(noise) + "@1"
-				hb.Sandboxes = append(hb.Sandboxes, wire.SandboxReport{Function: name, State: api.SandboxFetched})
+				hb.Sandboxes = append(hb.Sandboxes, wire.SandboxReport{Function: name, State: api.SandboxWarm, Idle: 1})
 			}
 			leader.sched.post(zonesched.Event{Kind: zonesched.EvHeartbeat, Heartbeat: hb})
 		}
@@ -49,6 +50,13 @@ func TestStandbyListsMoreNodesThanFitIntoAMessage(t *testing.T) {
 		for i := range all {
 			if all[i].Name != fmt.Sprintf("n%04d", i) || len(all[i].Sandboxes) != functions {
 				t.Fatalf("node %d is %s, with %d functions", i, all[i].Name, len(all[i].Sandboxes))
+			}
+		}
+		for _, s := range []*instance{leader, standby} {
+			short, err := s.Admin.ShortNodes(b.ctx, "z")
+			wrong := func(n zoneview.Node) bool { return n.Sandboxes != nil || n.IdleSandboxes != functions }
+			if i := slices.IndexFunc(short, wrong); len(short) != nodes || i >= 0 {
+				t.Errorf("the short list has %d nodes, and the first wrong one is %d: %v", len(short), i, err)
 			}
 		}
 	})

@@ -10,8 +10,14 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/internal/query"
 )
 
-// registerLetters serves this place's dead letters to the gateways of other places.
+// registerLetters serves this place's dead letters to the gateways of other places, and their number to leaders.
 func (q *queries) registerLetters(m *query.Mux) {
+	admin.QueryLetterTotal.Handle(m, infallible(func(query.None) *uint32 {
+		if !q.health.listed.Load() {
+			return nil
+		}
+		return new(q.health.letters.Load())
+	}))
 	if q.deps.Async == nil {
 		return
 	}

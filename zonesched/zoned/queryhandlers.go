@@ -50,6 +50,11 @@ func (q *queries) registerZone(m *query.Mux) {
 	admin.QueryNodePage.Handle(m, func(ctx context.Context, from string) (admin.NodePage, error) {
 		return q.nodePage(ctx, from, messageEntries)
 	})
+	admin.QueryShortNodes.Handle(m, func(ctx context.Context, from string) (admin.NodePage, error) {
+		page, err := q.nodePage(ctx, from, messageEntries)
+		zoneview.SumSandboxes(page.Nodes)
+		return page, err
+	})
 	admin.QueryAllNodes.Handle(m, withoutArg(q.allNodes)) // after those with a prefix
 	admin.QueryCertificates.Handle(m, q.admin.PassRenewal)
 	admin.QueryProblems.Handle(m, onLoop(q, func(query.None) zoneview.Problems { return q.sched.problems() }))
