@@ -84,7 +84,7 @@ func zonesOf(s globald.Status) (names []string) {
 // nodeNames completes names of nodes.
 func (g *globals) nodeNames(zone *string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, a []string, _ string) ([]string, cobra.ShellCompDirective) {
-		return offer(g, cmd, a, view("nodes", *zone), func(nodes []zoneview.Node) (names []string) {
+		return offer(g, cmd, a, view("nodes", *zone, "sandboxes", "0"), func(nodes []zoneview.Node) (names []string) {
 			for i := range nodes {
 				names = append(names, nodes[i].Name)
 			}

@@ -52,7 +52,7 @@ Repeat the command to see what is left.`,
 				return drainRegion(ctx, cmd, g, c, region, undo)
 			}
 			var nodes []zoneview.Node
-			if err := c.Look(ctx, view("nodes", zone), &nodes); err != nil {
+			if err := c.Look(ctx, view("nodes", zone, "sandboxes", "0"), &nodes); err != nil {
 				return err
 			}
 			i := slices.IndexFunc(nodes, func(n zoneview.Node) bool { return n.Name == a[0] })

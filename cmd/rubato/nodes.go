@@ -47,8 +47,12 @@ On a terminal, a zone with more than %d nodes shows only totals and the nodes th
 			maxListedNodes),
 		Example: "  rubato nodes\n  rubato nodes --all\n  rubato nodes --zone edge -o json",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
+			path := view("nodes", zone)
+			if g.output == "table" {
+				path = view("nodes", zone, "sandboxes", "0")
+			}
 			var nodes []zoneview.Node
-			if err := c.Look(ctx, view("nodes", zone), &nodes); err != nil {
+			if err := c.Look(ctx, path, &nodes); err != nil {
 				return err
 			}
 			out := cmd.OutOrStdout()
@@ -156,7 +160,7 @@ func totals(w io.Writer, nodes []zoneview.Node) {
 
 // sandboxes counts a node's sandboxes: "58 warm, 2 busy", or for a model server "2 of 5 models loaded".
 func sandboxes(n *zoneview.Node) string {
-	warm, busy, used := 0, 0, 0
+	warm, busy, used := n.IdleSandboxes, n.BusySandboxes, 0
 	for _, s := range n.Sandboxes {
 		warm, busy, used = warm+s.Idle, busy+s.Busy, used+min(s.Idle+s.Busy, 1)
 	}

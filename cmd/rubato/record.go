@@ -159,7 +159,7 @@ func (r *recording) begin(ctx context.Context, zones []string) error {
 			return err
 		}
 		var nodes []zoneview.Node
-		if err := r.c.Look(ctx, view("nodes", name), &nodes); err != nil {
+		if err := r.c.Look(ctx, view("nodes", name, "sandboxes", "0"), &nodes); err != nil {
 			return fmt.Errorf("zone %s: %w", name, err)
 		}
 		for _, n := range nodes {

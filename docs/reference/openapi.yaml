@@ -2134,6 +2134,12 @@ paths:
       security: [{operatorToken: []}]
       parameters:
         - $ref: '#/components/parameters/Zone'
+        - name: sandboxes
+          in: query
+          description: >-
+            With 0, `idle_sandboxes` and `busy_sandboxes` replace each node's `sandboxes`, except for model servers.
+            Prefer that for polling. A gateway builds two full lists at a time, and further requests for one wait.
+          schema: {type: integer, enum: [0, 1], default: 1}
       responses:
         '200':
           description: The zone's nodes.
@@ -4409,6 +4415,8 @@ components:
         slow_for_ms: {type: number, description: How long the node has been slow.}
         failing: {$ref: '#/components/schemas/Failing'}
         sandboxes: {type: [array, 'null'], items: {$ref: '#/components/schemas/Sandboxes'}}
+        idle_sandboxes: {type: integer, description: Only with `sandboxes=0`. Missing if there are none.}
+        busy_sandboxes: {type: integer, description: Only with `sandboxes=0`. Missing if there are none.}
         server: {$ref: '#/components/schemas/ModelServer'}
         s3_stores: {type: array, items: {$ref: '#/components/schemas/S3Store'}}
         restrictions: {$ref: '#/components/schemas/Restrictions'}

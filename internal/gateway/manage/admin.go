@@ -3,6 +3,7 @@ package manage
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"math"
 	"net/http"
@@ -22,6 +23,9 @@ import (
 // maxTenants limits the tenants in a list.
 const maxTenants = 10_000
 
+// maxFullLists limits the lists of nodes with all sandboxes that are built at once. Other requests for one wait.
+const maxFullLists = 2
+
 // adminRoutes serves the routes that show and change the state of zones.
 type adminRoutes struct {
 	zones   zones
@@ -29,6 +33,7 @@ type adminRoutes struct {
 	gateway *gateway.Gateway
 	report  func(context.Context) any // see Deps
 	pacer   httpio.Pacer
+	lists   chan struct{} // a semaphore for maxFullLists
 }
 
 // zoneOf returns the zone that a request is about: Z with ?zone=Z, else this one.
@@ -59,6 +64,25 @@ func (a *adminRoutes) drain(r *http.Request, _ gateway.Caller) (any, error) {
 // drainZone serves PUT and DELETE /v1/zone/drain. It responds with the zone's new state.
 func (a *adminRoutes) drainZone(r *http.Request, _ gateway.Caller) (any, error) {
 	return a.zones.admin.DrainZone(r.Context(), a.zoneOf(r), r.Method == http.MethodPut)
+}
+
+// nodes serves GET /v1/nodes. With ?sandboxes=0, each node has only the totals of its sandboxes.
+func (a *adminRoutes) nodes(r *http.Request, _ gateway.Caller) (any, error) {
+	if r.URL.Query().Get("sandboxes") == "0" {
+		return a.zones.admin.ShortNodes(r.Context(), a.zoneOf(r))
+	}
+	select {
+	case a.lists <- struct{}{}:
+		defer func() { <-a.lists }() // before the response is written, so a slow reader delays nobody
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
+	}
+	nodes, err := a.zones.admin.Nodes(r.Context(), a.zoneOf(r))
+	if err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(nodes)
+	return json.RawMessage(text), err
 }
 
 func (a *adminRoutes) node(r *http.Request, _ gateway.Caller) (any, error) {

@@ -141,7 +141,7 @@ func (m *API) operatorRoutes() {
 	m.operator(catalogCopy, "GET /v1/sites", m.ok(fleet.sites))
 	m.operator(coordinators, "PUT /v1/sites/{name}", m.ok(fleet.putSite))
 
-	m.operator(oneZone, "GET /v1/nodes", m.ok(ofZone(m.admin, g.Deps.Admin.Nodes)))
+	m.operator(oneZone, "GET /v1/nodes", m.ok(m.admin.nodes))
 	m.operator(oneZone, "GET /v1/nodes/{node}", m.ok(m.admin.node))
 	m.operator(oneZone, "PUT /v1/nodes/{node}/drain", m.ok(m.recorded("node.drain", m.admin.drain)))
 	m.operator(oneZone, "DELETE /v1/nodes/{node}/drain", m.ok(m.recorded("node.undrain", m.admin.drain)))

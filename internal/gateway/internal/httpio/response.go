@@ -39,12 +39,15 @@ func WriteError(w http.ResponseWriter, status int, body []byte, retryMs int64) {
 }
 
 // JSON responds with a value. With status 204 it sends none.
-func (p Pacer) JSON(w http.ResponseWriter, status int, v any) error {
+func (p Pacer) JSON(w http.ResponseWriter, status int, v any) (err error) {
 	if status == http.StatusNoContent {
 		w.WriteHeader(status)
 		return nil
 	}
-	b, err := json.Marshal(v)
+	b, _ := v.(json.RawMessage) // Marshal would copy it twice
+	if b == nil {
+		b, err = json.Marshal(v)
+	}
 	if err == nil {
 		p.Bytes(w, status, append(b, '\n'), true)
 	}

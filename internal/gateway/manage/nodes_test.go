@@ -1,0 +1,71 @@
+package manage
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
+)
+
+func TestShortNodesOfAnOldLeader(t *testing.T) {
+	d := newFixture(t, "off")
+	d.admin = admintest.New("test", func(_, kind, _ string) (string, error) {
+		if kind != "nodes" {
+			return "", fmt.Errorf("%w: unknown query", api.ErrInvalid)
+		}
+		return `{"nodes": [{"sandboxes": [{"function": "f", "idle": 2}, {"idle": 1, "busy": 4}]},
+			{"server": {}, "sandboxes": [{"function": "model"}]}]}`, nil
+	})
+	d.rewire(t)
+	short := d.do("GET", "/v1/nodes?sandboxes=0", "", "")
+	d.want(short, 200, `"sandboxes":null,"idle_sandboxes":3,"busy_sandboxes":4`)
+	d.want(short, 200, `"function":"model"`)
+	d.want(d.do("GET", "/v1/nodes", "", ""), 200, `"function":"f"`)
+}
+
+// stalledReader is a client that reads nothing until done is closed.
+type stalledReader struct {
+	http.ResponseWriter
+	done <-chan struct{}
+}
+
+func (r stalledReader) Write(b []byte) (int, error) {
+	<-r.done
+	return len(b), nil
+}
+
+func TestFullListsWaitForEachOtherButNotForReaders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const requests = 10
+		var begun atomic.Int32
+		reply := make(chan struct{})
+		d := newFixture(t, "off")
+		d.admin = admintest.New("test", func(_, kind, _ string) (string, error) {
+			if kind == "nodes" {
+				begun.Add(1)
+				<-reply
+			}
+			return "{}", nil
+		})
+		d.rewire(t)
+		for range requests {
+			w := stalledReader{httptest.NewRecorder(), t.Context().Done()}
+			go d.h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "http://localhost/v1/nodes", nil))
+		}
+		synctest.Wait()
+		if n := begun.Load(); n != maxFullLists {
+			t.Errorf("%d lists are built at once", n)
+		}
+		d.want(d.do("GET", "/v1/nodes?sandboxes=0", "", ""), 200, "[]")
+		close(reply)
+		synctest.Wait()
+		if n := begun.Load(); n != requests {
+			t.Errorf("only %d lists were built while nobody reads", n)
+		}
+	})
+}
