@@ -48,3 +48,24 @@ func TestIntegrationThousandZonesAreOneTable(t *testing.T) {
 		}
 	}
 }
+
+func TestIntegrationThousandsOfNodesAreSearched(t *testing.T) {
+	t.Parallel()
+	var nodes []string
+	for i := range 2000 {
+		nodes = append(nodes, fmt.Sprintf(`{"name":"n%d","state":"live","live":true,"running":0,"idle_sandboxes":77}`, i))
+	}
+	got := visit(t, cluster(map[string]string{
+		"/zones":                       `{"zones":[{"Name":"edge","State":"live"}]}`,
+		"/nodes?zone=edge&sandboxes=0": "[" + strings.Join(nodes, ",") + "]",
+	}, nil), "nodes?all=1", `
+		const rows = () => document.querySelectorAll("[aria-label=Nodes] tbody tr");
+		await until(() => rows().length);
+		const first = rows().length, search = document.querySelector("[name=search]");
+		search.value = "n1999";
+		search.dispatchEvent(new Event("input"));
+		return [first, rows().length, rows()[0].cells[8].innerText].join(" ");`)
+	if got != "200 1 77" {
+		t.Errorf("rows, rows found and warm sandboxes: %s", got)
+	}
+}

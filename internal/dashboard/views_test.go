@@ -131,8 +131,9 @@ func TestIntegrationTenantsSeeTheirCalls(t *testing.T) {
 	t.Parallel()
 	denied := `403 {"code":"denied","message":"this route is for operators"}`
 	got := visit(t, cluster(map[string]string{
-		"/zones": denied, "/zone": denied, "/nodes": denied, "/activity?minutes=15": activity(allCovered),
-		"/accounts": denied, "/tenants?limit=10000": denied,
+		"/zones": denied, "/zone": denied, "/nodes?sandboxes=0": denied,
+		"/activity?minutes=15": activity(allCovered),
+		"/accounts":            denied, "/tenants?limit=10000": denied,
 	}, nil), "overview", `
 		const view = document.getElementById("view");
 		await until(() => view.innerText.includes("Your queue") && !view.innerText.includes("Loading"));
@@ -162,7 +163,7 @@ func TestIntegrationNodesAreDrained(t *testing.T) {
 	got := visit(t, cluster(map[string]string{
 		"/zones":                        `{"zones":[{"Name":"edge","State":"live"}]}`,
 		"/zone?zone=edge":               `{"zone":"edge","leader":"edge-s1","load":{"Slots":8}}`,
-		"/nodes?zone=edge":              "[" + node("n1", "") + "," + node("n2", `,"slower":1.8,"slow_for_ms":720000`) + "]",
+		"/nodes?zone=edge&sandboxes=0":  "[" + node("n1", "") + "," + node("n2", `,"slower":1.8,"slow_for_ms":720000`) + "]",
 		"PUT /nodes/n2/drain?zone=edge": node("n2", ""),
 	}, changes), "nodes", `
 		const row = await until(() => document.querySelector("tbody tr"));
@@ -285,8 +286,8 @@ func TestIntegrationChangesOfLeaderAreShown(t *testing.T) {
 			{"leader":"s3","since":%q,"felt":{"calls":14,"waited_ms":92,"late":2,"failed":1}},
 			{"leader":"s4","since":%q,"felt":{"calls":1,"waited_ms":7}}]}`,
 			at(4*time.Hour), at(3*time.Hour), at(2*time.Hour), at(5*time.Minute)),
-		"/zone?zone=old":  `{"zone":"old","leader":"o1","load":{"Slots":8},"mode":"on"}`,
-		"/nodes?zone=old": "[]", "/nodes?zone=edge": "[]",
+		"/zone?zone=old":              `{"zone":"old","leader":"o1","load":{"Slots":8},"mode":"on"}`,
+		"/nodes?zone=old&sandboxes=0": "[]", "/nodes?zone=edge&sandboxes=0": "[]",
 	}, nil), "nodes", text("Leader: s4, since ", "(5 min", "Leader: o1"))
 	for _, want := range []string{
 		"s4 replaced s3: 1 call resumed, delayed by at most 7 ms. None failed or missed a deadline.",
@@ -304,7 +305,7 @@ func TestIntegrationModeIsChanged(t *testing.T) {
 	t.Parallel()
 	changes := make(chan string, 1)
 	got := visit(t, cluster(map[string]string{
-		"/zones": `{"zones":[{"Name":"edge","State":"live"}]}`, "/nodes?zone=edge": "[]",
+		"/zones": `{"zones":[{"Name":"edge","State":"live"}]}`, "/nodes?zone=edge&sandboxes=0": "[]",
 		"/zone?zone=edge": `{"zone":"edge","leader":"s1","policy":"rubato","mode":"canary=0.25","fallback":"least-loaded",
 			"settings":{"canary":0.25},"load":{"Slots":8}}`,
 		"POST /policy?zone=edge": `503 {"code":"unavailable","message":"it may not be saved"}`,

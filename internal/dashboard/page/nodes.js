@@ -1,5 +1,5 @@
 // The nodes of all zones and who leads them: states, slots, CPU, memory, and nodes that are slower than others.
-import {api, bytes, el, every, link, ms, remember, time} from "./lib.js";
+import {api, bytes, el, every, link, ms, query, remember, time} from "./lib.js";
 import {leaders} from "./leaders.js";
 import {modes} from "./modes.js";
 import {
@@ -16,19 +16,29 @@ const pause = 2000;
 /** With more nodes than this, only unusual ones are listed until somebody asks for all. */
 const many = 50;
 
+/** How many rows are shown, since thousands block the page for seconds. The search finds the others. */
+const mostRows = 200;
+
 /**
  * @param {HTMLElement} root
- * @param {{zone?: string, all?: string}} parameters zone: only its nodes; all: also healthy ones, if there are many
+ * @param {{zone?: string, all?: string, search?: string}} parameters zone: only its nodes; all: also healthy ones, if
+ *   there are many; search: a part of their names
  * @returns {() => void} closes the view
  */
-export function open(root, {zone: only, all}) {
+export function open(root, {zone: only, all, search = ""}) {
   const about = el("div", {}, el("p", {class: "quiet"}, "Loading …"));
   const cards = el("div", {class: "cards"}), rest = el("div"), fleet = zoneTable();
-  const list = table("Nodes", columns, node => `${node.zone}/${node.name}`, {href: nodeLink});
+  const list = table("Nodes", columns, node => `${node.zone}/${node.name}`, {href: nodeLink, most: mostRows});
+  const filters = el("div", {class: "filters", hidden: true}, el("label", {}, "Search",
+    el("input", {type: "search", name: "search", value: search, oninput: ({target}) => {
+      search = target.value.trim();
+      remember({search});
+      draw();
+    }})));
   list.element.hidden = true;
   root.append(only ? el("p", {}, el("a", {href: link("nodes")}, "All nodes"), " · ",
     el("a", {href: link("timeline", {zone: only})}, "Timeline")) : "",
-    el("h1", {}, only ? `Nodes in ${only}` : title), about, list.element, rest, cards, fleet.element);
+    el("h1", {}, only ? `Nodes in ${only}` : title), about, filters, list.element, rest, cards, fleet.element);
   let closed = false, nodes = [], missing = [], note = "";
 
   const stop = every(pause, async () => {
@@ -40,6 +50,7 @@ export function open(root, {zone: only, all}) {
     fleet.update(zones.length > mostZones ? zones : []);
     if (zones.length > mostZones) {
       list.element.hidden = true;
+      filters.hidden = true;
       patch(cards);
       patch(about, el("p", {}, "Choose a zone to see its nodes."));
       return;
@@ -56,21 +67,24 @@ export function open(root, {zone: only, all}) {
   });
 
   function draw() {
-    const odd = nodes.filter(unusual), cut = nodes.length > many && !all;
+    const odd = nodes.filter(unusual), cut = nodes.length > many && !all && !search;
+    const rows = [...odd, ...cut ? [] : nodes.filter(node => !unusual(node))].filter(({name}) => name.includes(search));
     patch(about,
       note && el("p", {class: "quiet"}, note),
       missing.map(({name, error}) => el("p", {class: "notice error"}, name && `Zone ${name}: `, error)),
       !nodes.length && !missing.length && el("p", {}, "No node has reported to the leader. Start ",
         el("code", {}, "rubato node"), ", or check its zone and its connection to NATS."),
       nodes.length > 0 && el("p", {}, count(nodes.length, "node"), ", ",
-        odd.length ? `${odd.length} slow or not live.` : "all healthy."));
+        odd.length ? `${odd.length} slow or not live.` : "all healthy.",
+        rows.length > mostRows && ` The table has the first ${mostRows}.`));
+    filters.hidden = nodes.length <= many && !search;
     list.element.hidden = !nodes.length || cut && !odd.length;
-    list.update([...odd, ...cut ? [] : nodes.filter(node => !unusual(node))]);
-    patch(rest, nodes.length > many && el("button", {type: "button", onclick: () => {
+    list.update(rows);
+    patch(rest, nodes.length > many && !search && el("button", {type: "button", onclick: () => {
       all = all ? "" : "1";
       remember({all});
       draw();
-    }}, all ? "Hide healthy nodes" : `Show all ${nodes.length} nodes`));
+    }}, all ? "Hide healthy nodes" : "Show healthy nodes"));
   }
 
   return () => {
@@ -81,8 +95,8 @@ export function open(root, {zone: only, all}) {
 
 /** Asks a zone for its leader and its nodes. */
 async function look({name, state}) {
-  const query = name ? "?zone=" + encodeURIComponent(name) : "";
-  const [view, nodes] = await Promise.allSettled([api("/zone" + query), api("/nodes" + query)]);
+  const [view, nodes] = await Promise.allSettled(
+    [api("/zone" + query({zone: name})), api("/nodes" + query({zone: name, sandboxes: "0"}))]);
   const failed = [view, nodes].find(x => x.status === "rejected")?.reason;
   const error = failed && (denied(failed) ? "Viewing nodes requires an operator token." : failed.message);
   return {name, state, view: view.value, nodes: nodes.value, error};
@@ -107,7 +121,7 @@ function card({name, state, view, nodes}) {
 const stateOf = node => node.state === "live" && node.server?.down ? "down" : node.state;
 const unusual = node => stateOf(node) !== "live" || node.slower > 0 || Boolean(node.failing);
 const tones = {live: "good", lost: "bad", down: "bad", quarantined: "bad"};
-const warm = node => (node.sandboxes ?? [])
+const warm = node => node.idle_sandboxes ?? (node.sandboxes ?? [])
   .reduce((n, box) => n + (node.server ? Math.min(box.idle + box.busy, 1) : box.idle), 0); // a model has one sandbox
 const nodeLink = ({name, zone}) => link("node", {name, zone});
 export const taken = node => node.slots_taken ?? node.running;

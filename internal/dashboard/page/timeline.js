@@ -10,6 +10,9 @@ import {Stage} from "./timeline-stage.js";
 
 export const title = "Timeline";
 
+/** The least time between two lists of a zone's nodes, in ms for each node. */
+const pausePerNode = 10;
+
 const chips = 8;
 
 /** The gateway that the command line asks by itself. */
@@ -216,8 +219,18 @@ export function open(root, parameters) {
       if (zones.has(name) || zones.size >= mostZones) continue;
       zones.set(name, newZone(name));
     }
-    await Promise.all([...zones.values()].map(async zone =>
-      takeNodes(zone, await api(`/nodes?zone=${encodeURIComponent(zone.name)}`).catch(() => null))));
+    await Promise.all([...zones.values()].map(listNodes));
+  }
+
+  /** Both polls need the nodes at the start, and share one request. A large zone is listed less often. */
+  function listNodes(zone) {
+    if (performance.now() < zone.listAfter) return zone.listing;
+    zone.listAfter = Infinity;
+    zone.listing = api(`/nodes?zone=${encodeURIComponent(zone.name)}&sandboxes=0`).catch(() => null).then(nodes => {
+      zone.listAfter = performance.now() + pausePerNode * (nodes?.length ?? 0);
+      takeNodes(zone, nodes);
+    });
+    return zone.listing;
   }
 
   stage.restore(+parameters.span, +parameters.at);
