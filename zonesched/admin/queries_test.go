@@ -134,3 +134,16 @@ func sendAllQueries(ctx context.Context, t *testing.T, c *Client) {
 	ok(c.ShortNodes(ctx, "z"))
 	ok(ask(ctx, c, "z", QueryLetterTotal, query.None{}))
 }
+
+// A relay passes only the queries that it knows.
+func TestShortNodesOfAJoinedSiteUseTheFullQuery(t *testing.T) {
+	bus := &queryLog{}
+	sites := []api.Resource{{Site: &api.Site{Zones: []string{"shop"}}}}
+	c := New("z", Deps{
+		Conn:      messaging.NewConn(t.Context(), bus, slog.New(slog.DiscardHandler)),
+		Resources: func(api.ResourceKind, string) []api.Resource { return sites },
+	})
+	if _, err := c.ShortNodes(t.Context(), "shop"); err != nil || bus.lines.String() != "nodes \"from \"\n" {
+		t.Errorf("sent %s: %v", &bus.lines, err)
+	}
+}
