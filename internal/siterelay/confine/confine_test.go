@@ -228,7 +228,7 @@ func TestReportsCountOnlyForTheSite(t *testing.T) {
 
 // A new kind of query must be listed, or the hub cannot ask joined sites.
 func TestAllQueriesAreDecided(t *testing.T) {
-	neverSent := []string{"refused", "kept", "find-call", "applies", "known-many"}
+	neverSent := []string{"refused", "kept", "find-call", "applies", "known-many", "short-nodes", "letter-total"}
 	declared := string(must(os.ReadFile("../../../zonesched/admin/queries.go")))
 	for _, m := range regexp.MustCompile(`\]\("([a-z-]+)"`).FindAllStringSubmatch(declared, -1) {
 		if _, known := tenantOf(&wire.Query{Kind: m[1], Arg: "{}"}); known == slices.Contains(neverSent, m[1]) &&
