@@ -48,7 +48,7 @@ func newZones(g *globals) *cobra.Command {
 				return err
 			}
 			heading := "ZONE\tTIER\tREGION\tSTATE\tEPOCH\tBUSY\tQUEUED\tDELAYED\tPOLICY"
-			narrow := !wide && len(s.Zones) > maxWideZones
+			narrow := !wide && len(s.Zones) > maxWideZones && console.IsTerminal(cmd.OutOrStdout())
 			if !narrow {
 				heading += "\tMAY SEND TO"
 			}

@@ -15,7 +15,7 @@ import (
 
 func TestManyZonesFitATerminal(t *testing.T) {
 	t.Parallel()
-	list := func(zones int, flags ...string) string {
+	list := func(zones int, isPipe bool, flags ...string) string {
 		var s globald.Status
 		for i := range zones {
 			d := api.Digest{Zone: fmt.Sprint("z", i), Policy: "rubato", Mode: "on", Leader: "s1"}
@@ -31,14 +31,18 @@ func TestManyZonesFitATerminal(t *testing.T) {
 		defer gateway.Close()
 		var out strings.Builder
 		args := append([]string{"zones", "--server", gateway.URL}, flags...)
+		if !isPipe {
+			shown, _ := onTerminal(t, args...)
+			return shown
+		}
 		run(t.Context(), args, func(string) string { return "" }, strings.NewReader(""), &out, &out)
 		return out.String()
 	}
-	if out := list(60); strings.Index(out, "\n") > 80 || strings.Count(out, "rubato on  s1\n") != 60 {
+	if out := list(60, false); strings.Index(out, "\n") > 80 || strings.Count(out, "rubato on  s1\n") != 60 {
 		t.Errorf("60 zones:\n%s", out)
 	}
-	for _, out := range []string{list(maxWideZones), list(maxWideZones+1, "--wide")} {
-		for _, want := range []string{"z7 1.0 %", "z7: RTT", "z7 2.0x"} {
+	for _, out := range []string{list(maxWideZones, false), list(maxWideZones+1, false, "--wide"), list(60, true)} {
+		for _, want := range []string{"MAY SEND TO", "LINK SPEED", "FASTER ZONES"} {
 			if !strings.Contains(out, want) {
 				t.Errorf("%q is missing:\n%s", want, out)
 			}
