@@ -95,6 +95,12 @@ func (pe *peers) ping(now time.Time, out []Action) []Action {
 		if !g.receipts || g.quiet || !g.grantedAt(now) {
 			continue
 		}
+		// All siblings use each other's links, so frequent pings would grow with the square of the zones. Their grants
+		// show that they are alive. If one is late, the missing receipt of a ping keeps calls away before it expires.
+		punctual := g.expires.Sub(now) > renewalMargin(pe.cfg)-TickInterval
+		if len(g.kinds) > 0 && punctual && g.link.Clear(now) {
+			continue
+		}
 		if id, due := g.link.Ping(now); due {
 			out = append(out, Action{Kind: ActPing, ID: id, To: g.from})
 		}

@@ -22,6 +22,9 @@ const (
 	pullRounds = 3
 	// Pings measure the round trip and the queue of other traffic. They are frequent for activeFor after a prediction.
 	activePingInterval, idlePingInterval, activeFor = time.Second, 20 * time.Second, 10 * time.Second
+	// maxClearMs is the longest round trip of a clear link, with the uplink's queue. A longer one may keep calls away,
+	// and then only pings can correct it.
+	maxClearMs = 10
 	// grantWeight is the weight of one grant in the mean wait on the downlink.
 	grantWeight = 0.2
 	// lostAfter is the age at which an unacknowledged message is forgotten: its connection has been closed by then.
@@ -152,6 +155,12 @@ func (l *Link) upPerMB(now time.Time) float64 {
 		return l.up.perMB() + l.overdueMs(now)/mb(l.unacked[0].Up.Inline)
 	}
 	return l.up.perMB()
+}
+
+// Clear reports whether the link is as fast as a LAN, misses no receipt, and would need no ping if it were idle.
+func (l *Link) Clear(now time.Time) bool {
+	fast := l.RTTMs(now)+l.up.delayMs < maxClearMs
+	return fast && len(l.unacked) == 0 && now.Sub(l.pingedAt) < idlePingInterval
 }
 
 // Ping returns the ID of a ping that is due, and counts it as sent. The other zone replies with a receipt.
