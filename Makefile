@@ -200,6 +200,15 @@ bench-learn-peers: build ## the forest beside scikit-learn's (python3-sklearn), 
 bench-learn-ablation: build ## the forest without each of its parts, on generated streams or DATA=directory
 	$(BIN)/rubato lab learn --ablation $(if $(DATA),--data $(DATA))
 
+# With one thread for each process, the daemons of a whole region fit two cores.
+.PHONY: region region-short
+REGION = GOMAXPROCS=1 $(BIN)/rubato bench swarm --siblings
+region: build ## 30,000 stub nodes in 15 live zones, with failures (2 minutes; needs an idle host)
+	$(REGION) --zones 15 --nodes 30000 --heartbeat 3s --functions 300 --rate 300 $(REGION_FLAGS)
+
+region-short: build ## the same with 2,000 nodes in 4 zones
+	$(REGION) --zones 4 --nodes 2000 --heartbeat 1s --functions 50 --rate 100 --for 3s
+
 .PHONY: bench-peers
 bench-peers: build ## Rubato beside Ray Serve and Dask (30 minutes; needs root, micromamba and an idle host)
 	test/peers/run.sh $(PEERS_FLAGS)
@@ -263,9 +272,9 @@ endif
 # A package that fails prints its seed: SHUFFLE=SEED repeats that order.
 SHUFFLE = on
 ci-full: CI_MAKE = $(MAKE) -o law TEST_FLAGS='-vet=off -shuffle=$(SHUFFLE)'
-ci-full: tools build ## lint, test, integration, cross and the demo, shuffled and with the race detector (55 minutes)
+ci-full: tools build ## lint, test, integration, cross, the demo and a region, shuffled and with the race detector (55 minutes)
 	@.ci/step 'lint, simulations, cross' $(CI_MAKE) -j2 -O lint simulations cross
-	@for target in demo-short test clusters programs; do .ci/step $$target $(CI_MAKE) $$target RACE=-race || exit 1; done
+	@for target in demo-short region-short test clusters programs; do .ci/step $$target $(CI_MAKE) $$target RACE=-race || exit 1; done
 
 package: ## .deb, .rpm, .tar.gz, images, chart and SBOM into bin/package/, for example ARCHES=amd64
 	@GO='$(GO)' COMMIT='$(COMMIT)' sh deploy/package/build.sh $(BIN)/package

@@ -232,7 +232,11 @@ notes when this machine was the bottleneck.
 
 It also shows the time that the leader's loop spends per call and per node, and computes the zone's limit from them.
 A provider's nodes are full of idle sandboxes, which --functions and --sandboxes model. With --virtual, only the
-loop is measured, in virtual time, which allows loads that one machine cannot generate.`,
+loop is measured, in virtual time, which allows loads that one machine cannot generate.
+
+With --siblings, the zones form one region with home zones. The run then adds a deployment, an operator's commands,
+a merge of the zones' models and a lost zone. It fails if a node is lost, or if a call fails that the lost zone
+had not been sent.`,
 		Example: "  rubato bench swarm --nodes 1000\n  rubato bench swarm --nodes 2000 --objects 2000 -o json\n" +
 			"  rubato bench swarm --nodes 1000 --zones 100\n" +
 			"  rubato bench swarm --virtual --nodes 100 --functions 10000 --sandboxes 100",
@@ -255,14 +259,13 @@ loop is measured, in virtual time, which allows loads that one machine cannot ge
 	f.IntVar(&o.Tenants, "tenants", o.Tenants, "tenants that own the functions")
 	f.IntVar(&o.Sandboxes, "sandboxes", o.Sandboxes, "idle sandboxes that fill each node's memory (0: empty nodes)")
 	f.IntVar(&o.Queue, "queue", o.Queue, "calls to keep waiting; calls then run for so long that --rate fills all slots")
+	f.BoolVar(&o.Siblings, "siblings", o.Siblings, "run the zones as one region, and check that it survives failures")
 	f.BoolVar(&o.Virtual, "virtual", o.Virtual, "measure only the leader's loop, in virtual time")
 	f.DurationVar(&o.Heartbeat, "heartbeat", o.Heartbeat, "heartbeat interval of the nodes, as in node.heartbeat")
 	f.Float64Var(&o.Rate, "rate", o.Rate, "total calls per second")
 	f.DurationVar(&o.PhaseDuration, "for", o.PhaseDuration, "duration of each phase")
 	f.StringVar(&url, "join", "", "run only the nodes, connected to this NATS server")
-	if err := f.MarkHidden("join"); err != nil {
-		panic(err) // the flag exists
-	}
+	f.Lookup("join").Hidden = true
 	return cmd
 }
 
@@ -292,11 +295,11 @@ func runBenchmark[R benchResult](cmd *cobra.Command, output string, progress *be
 	*progress = show
 	r, err := run(cmd.Context())
 	done(err == nil)
-	if err != nil {
+	if err != nil && !errors.Is(err, bench.ErrFailedRun) {
 		return err
 	}
 	if output == "json" {
-		return writeJSON(cmd.OutOrStdout(), r)
+		return errors.Join(err, writeJSON(cmd.OutOrStdout(), r))
 	}
-	return r.WriteText(cmd.OutOrStdout())
+	return errors.Join(err, r.WriteText(cmd.OutOrStdout()))
 }

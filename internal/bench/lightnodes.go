@@ -47,6 +47,9 @@ func LightNodes(ctx context.Context, url string, o SwarmOptions, out io.Writer) 
 			return err
 		}
 	}
+	if o.Siblings { // a scheduler then wakes once for many reports
+		slices.SortStableFunc(nodes, func(a, b *lightNode) int { return strings.Compare(a.zone, b.zone) })
+	}
 	debug.SetGCPercent(400) // the process has nothing else, and should leave the cores to the daemons
 	fmt.Fprintln(out, lightBegin)
 	for group := range slices.Chunk(nodes, perConnection) {
@@ -128,6 +131,8 @@ func newLightNode(o *SwarmOptions, functions *population, i int, now func() time
 	cfg.Slots, cfg.CacheBytes, cfg.ByUse, cfg.Arch = lightSlots, 1<<40, true, runtime.GOARCH
 	if o.Sandboxes > 0 {
 		cfg.MemoryMB = o.Sandboxes * lightMemoryMB
+	}
+	if o.Sandboxes > 0 || o.Siblings { // a call goes to its home zone only to save a start
 		n.start = populationStart
 	}
 	var err error
@@ -223,7 +228,7 @@ func (n *lightNode) step(ev *nodeagent.Event) {
 	n.stepLocked(ev)
 }
 
-// stepLocked carries out the core's actions. Nothing takes time, except calls, and starts on full nodes.
+// stepLocked carries out the core's actions. Nothing takes time, except calls, and some starts.
 func (n *lightNode) stepLocked(ev *nodeagent.Event) {
 	acts := n.core.Step(n.now(), ev, nil)
 	for i := range acts {

@@ -122,6 +122,10 @@ func (o *SwarmOptions) Validate() error {
 	v.Require(o.Zones >= 1 && o.Zones <= min(o.Nodes, 200), "%d zones: want 1-200, and a node for each", o.Zones)
 	v.Require(o.Objects >= 0 && o.Objects <= 20_000, "%d objects: want 0-20000", o.Objects)
 	v.Require(o.Heartbeat >= 10*time.Millisecond && o.Heartbeat <= time.Minute, "heartbeat %v: want 10ms-1m", o.Heartbeat)
+	if o.Siblings {
+		v.Require(o.Zones >= 3 && o.Zones <= 64, "%d sibling zones: want 3-64", o.Zones)
+		v.Require(o.PhaseDuration >= 3*o.Heartbeat, "phases of %v: want at least three heartbeats", o.PhaseDuration)
+	}
 	maxRate := 10_000.0
 	if o.Virtual {
 		maxRate = 200_000

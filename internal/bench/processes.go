@@ -36,6 +36,8 @@ type processes struct {
 	detached bool
 	// nodePrefix precedes the command line of each node.
 	nodePrefix []string
+	// flags follow the command line of each daemon, by its kind.
+	flags map[string][]string
 }
 
 // child is one subprocess.
@@ -129,7 +131,7 @@ func (p *processes) daemon(ctx context.Context, kind, name, settings string) (*c
 	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
 		return nil, err
 	}
-	line := []string{p.program, kind, "--config", file}
+	line := append([]string{p.program, kind, "--config", file}, p.flags[kind]...)
 	if kind == "node" {
 		line = slices.Concat(p.nodePrefix, line)
 	}

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -28,6 +29,9 @@ type Report struct {
 	// Notes explain the results in prose.
 	Notes []string `json:"notes,omitempty"`
 }
+
+// ErrFailedRun marks the error of a run whose results so far are worth printing.
+var ErrFailedRun = errors.New("the run failed")
 
 // Add adds one result.
 func (r *Report) Add(name string, value float64, unit string) {

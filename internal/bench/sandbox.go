@@ -2,8 +2,6 @@ package bench
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -147,8 +145,7 @@ func sandboxFunction(dir, name, source, text string) (*api.Function, string, err
 	if err != nil {
 		return nil, "", err
 	}
-	sum := sha256.Sum256(b)
-	fn.Artifact, fn.ArtifactBytes = hex.EncodeToString(sum[:]), int64(len(b))
+	fn.Artifact, fn.ArtifactBytes = api.SHA256(b), int64(len(b))
 	return fn, file, fn.Validate()
 }
 

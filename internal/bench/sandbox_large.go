@@ -4,7 +4,6 @@ import (
 	"archive/zip"
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -84,7 +83,7 @@ func (o *SandboxOptions) largeFunction(dir, interpreter string, version uint64) 
 	fn := &api.Function{
 		Tenant: "default", Name: interpreter + "-large", Version: version, Runtime: api.RuntimeProcess, MemoryMB: 128,
 		Timeout: time.Minute, Env: map[string]string{"STAGE": "bench"},
-		Artifact: fmt.Sprintf("%x", sha256.Sum256(content)), ArtifactBytes: int64(len(content)),
+		Artifact: api.SHA256(content), ArtifactBytes: int64(len(content)),
 		Extras: api.Extras{Package: api.PackageZip, Interpreter: interpreter, Handler: "app.handler", Isolated: true},
 	}
 	return fn, errors.Join(fn.Validate(), os.WriteFile(filepath.Join(dir, fn.Artifact), content, 0o444))

@@ -22,7 +22,7 @@ type reading struct {
 }
 
 // roles are the processes of a swarm, in the order of the report.
-var roles = []string{"leader", "other_leaders", "standby", "coordinator", "servers", "light_nodes"}
+var roles = []string{"leader", "other_leaders", "standby", "coordinator", "servers", "light_nodes", "total"}
 
 func (s *swarm) read(ctx context.Context) (r reading, err error) {
 	pids := map[string][]int{
@@ -39,9 +39,12 @@ func (s *swarm) read(ctx context.Context) (r reading, err error) {
 	for role, all := range pids {
 		for _, pid := range all {
 			u, err := usageOf(pid)
-			if err != nil {
+			if last, killed := s.killed[pid]; killed {
+				u = usage{seconds: last.seconds}
+			} else if err != nil {
 				return r, err
 			}
+			r.used["total"] = usage{r.used["total"].seconds + u.seconds, r.used["total"].mb + u.mb}
 			n := float64(len(all))
 			r.used[role] = usage{r.used[role].seconds + u.seconds/n, r.used[role].mb + u.mb/n}
 		}
@@ -117,7 +120,7 @@ func (s *swarm) tap() (taps []*tap, stop func() error, err error) {
 	}
 	taps = []*tap{
 		{name: "digests", subject: wire.SubjectDigest}, {name: "grants", subject: wire.SubjectGrants("*")},
-		{name: "announcements", subject: wire.SubjectAnnounce},
+		{name: "announcements", subject: wire.SubjectAnnounce}, {name: "pings", subject: wire.SubjectPings("*")},
 	}
 	for _, t := range taps {
 		if _, err := bus.Subscribe(t.subject, "", func(m *messaging.Msg) {

@@ -15,7 +15,7 @@ const (
 	lightMemoryMB = 128
 	// populationPrefix begins the names of the population's functions.
 	populationPrefix = "fn"
-	// populationStart is how long their sandboxes take to start on a full node. Other starts take no time.
+	// populationStart is how long their sandboxes take to start on a full node or in a region, and 0 elsewhere.
 	populationStart = 200 * time.Millisecond
 )
 

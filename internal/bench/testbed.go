@@ -3,8 +3,6 @@ package bench
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -165,8 +163,7 @@ func writeArtifact(file, example, dir string) error {
 // deploy uploads an artifact, and deploys a function of it with these settings.
 func deploy(ctx context.Context, hc *http.Client, gateway, token, name string, artifact []byte,
 	settings map[string]any) error {
-	sum := sha256.Sum256(artifact)
-	digest := hex.EncodeToString(sum[:])
+	digest := api.SHA256(artifact)
 	if _, err := request(ctx, hc, http.MethodPut, gateway+"/v1/artifacts/"+digest, token, artifact); err != nil {
 		return err
 	}
