@@ -53,7 +53,7 @@ func newZones(g *globals) *cobra.Command {
 				heading += "\tMAY SEND TO"
 			}
 			fixed := strings.Count(heading, "\t") + 1
-			columns := slices.DeleteFunc(optionalColumns(), func(c zoneColumn) bool {
+			columns := slices.DeleteFunc(optionalColumns(wide), func(c zoneColumn) bool {
 				used := slices.ContainsFunc(s.Zones, func(z coordinator.ZoneStatus) bool { return c.cell(&z.Digest) != "" })
 				namesZones := c.heading == "LINK SPEED" || c.heading == "FASTER ZONES"
 				return !used || (narrow && namesZones)
@@ -156,7 +156,10 @@ type zoneColumn struct {
 	cell    func(*api.Digest) string
 }
 
-func optionalColumns() []zoneColumn {
+// maxSiblingLinks limits the links in the row of a zone with siblings, since it has one to each of them.
+const maxSiblingLinks = 2
+
+func optionalColumns(wide bool) []zoneColumn {
 	return []zoneColumn{
 		{"LINK kB/s", func(d *api.Digest) string {
 			if d.Link == nil {
@@ -174,6 +177,9 @@ func optionalColumns() []zoneColumn {
 			var links []string
 			for _, l := range d.Links {
 				links = append(links, l.Zone+": "+l.Speeds())
+			}
+			if !wide && d.SiblingGroup() != "" && len(links) > maxSiblingLinks {
+				return fmt.Sprintf("%d links (see --wide)", len(links))
 			}
 			return strings.Join(links, "; ")
 		}},
