@@ -8,7 +8,7 @@ import (
 )
 
 // Candidates take half of a large zone's time per call, although most calls have many free, warm nodes that are equally
-// good. So such a call first prices two of them, of the hardware class that has won its function's last full decision.
+// good. So such a call first prices two of them, of the hardware class that was fastest in the last decision.
 
 const (
 	// smallZone is up to how many nodes each decision prices all its candidates, and each eviction afresh.
@@ -52,6 +52,17 @@ func (pr *pricer) gatherFew(now time.Time, c *call) bool {
 		}
 	}
 	return usual == fewNodes
+}
+
+// fastestClass is that of the chosen candidate, unless a warm one has faster hardware. Busy ones count too: a call that
+// spills over to slow nodes must not draw the next ones there.
+func (o *options) fastestClass(chosen int) uint8 {
+	for i := range o.cands {
+		if o.cands[i].Warm() && o.cands[i].Est.AveragesMu < o.cands[chosen].Est.AveragesMu {
+			chosen = i
+		}
+	}
+	return o.feats[chosen].Class
 }
 
 func (fl *fleet) isLarge() bool { return fl.totals.live > smallZone }

@@ -72,3 +72,26 @@ func TestLargeZonePricesTwoNodesFirst(t *testing.T) {
 		})
 	}
 }
+
+func TestCallsReturnToFastHardwareAfterABurst(t *testing.T) {
+	b := newBed(t, nil)
+	b.step(&Event{Kind: EvPredictor, Predictor: byHardware{slow: true, labeled: true}})
+	for i := range 64 {
+		hb := b.report(fmt.Sprint("n", i+1), 1, 1)
+		hb.Class = uint8(1 + i%2)
+		b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+	}
+	b.limit(noLimit, func(f *api.Function) { f.DelayOff = true })
+	for round := range 20 {
+		var runs []*Action
+		for i := range []int{34, 1}[round%2] {
+			runs = append(runs, find(b.invoke(fmt.Sprint(round, "-", i), "f"), ActRun, ""))
+		}
+		if isOdd(runs[0].Node) {
+			t.Errorf("round %d began on the slow node %s", round, runs[0].Node)
+		}
+		for _, a := range runs {
+			b.done(a.ID, a.Node)
+		}
+	}
+}

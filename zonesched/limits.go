@@ -350,7 +350,7 @@ func (in *Inspector) Backlogged(id, function string) (record.Decision, bool) {
 	}
 	var reached record.Limit
 	switch {
-	case f.waiting() > 0 && f.h.limit.hasCapacity(): // it is paced, see AsyncWindow
+	case f.waiting() > 0 && f.h.refs+f.waiting() < f.maxRunning(): // it is paced, see AsyncWindow
 	case f.h.limit != nil:
 		reached = record.Limit{MaxRunning: f.h.limit.max, Reached: true}
 	case f.account != nil && f.account.Limits.MaxRunning > 0:

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -86,4 +87,18 @@ func TestIntegrationBenchEdge(t *testing.T) {
 func TestIntegrationBenchEvents(t *testing.T) {
 	t.Parallel()
 	benchEvents(t, "nats", "--short")
+}
+
+// Sibling zones pass all phases of a region's run. It is not parallel, since starved nodes would count as lost.
+func TestIntegrationBenchRegion(t *testing.T) {
+	args := strings.Fields("bench swarm --siblings --zones 3 --nodes 30 --functions 20 --rate 50 --heartbeat 1s --for 3s")
+	out, err := exec.CommandContext(t.Context(), progtest.WithoutRace(t, "cmd/rubato"), args...).CombinedOutput()
+	for _, want := range []string{
+		"gateway http://127.0.0.1:", "operator.doctor_ms +[1-9]", "merge.total.memory_mb +[1-9]",
+		"zone_lost.messages_per_s +[1-9]", "nodes_lost +0", "calls_wrongly_failed +0", "node_timeout=6s",
+	} {
+		if err != nil || !regexp.MustCompile(want).Match(out) {
+			t.Fatalf("%v; want %q in:\n%s", err, want, out)
+		}
+	}
 }

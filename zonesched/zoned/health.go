@@ -73,14 +73,25 @@ func (s *scheduler) problems() zoneview.Problems {
 	return all
 }
 
+// counterInterval is how often a leader that counts looks for another one, which takes the list of all zones. A new
+// leader looks more often, since the others may be starting too.
+const counterInterval = 4 * time.Minute
+
 // countLetters keeps the number of dead letters up to date until the term is over. After an error the last one stays.
 // The zones of a place share their bucket, so a leader lists it only if it gets no count from another one.
 func (d *Daemon) countLetters(term context.Context) {
 	defer d.health.listed.Store(false)
+	var askedAt time.Time
+	ledAt := time.Now()
 	for counter := ""; term.Err() == nil; {
 		var n uint32
 		var err error
-		n, counter = d.Admin.LetterTotal(term, d.place(), counter)
+		if counter != "" || time.Since(askedAt) >= counterInterval {
+			n, counter = d.Admin.LetterTotal(term, d.place(), counter)
+		}
+		if time.Since(askedAt) >= counterInterval && time.Since(ledAt) >= counterInterval/4 {
+			askedAt = time.Now()
+		}
 		began := time.Now()
 		if counter == "" {
 			err = d.deps.Objects.Each(term, "t/", func(info objectstore.Info) {

@@ -33,7 +33,8 @@ type adminRoutes struct {
 	gateway *gateway.Gateway
 	report  func(context.Context) any // see Deps
 	pacer   httpio.Pacer
-	lists   chan struct{} // a semaphore for maxFullLists
+	// Semaphores for maxFullLists. A zone that does not respond must not block the lists of this one.
+	ownLists, otherLists chan struct{}
 }
 
 // zoneOf returns the zone that a request is about: Z with ?zone=Z, else this one.
@@ -71,9 +72,13 @@ func (a *adminRoutes) nodes(r *http.Request, _ gateway.Caller) (any, error) {
 	if r.URL.Query().Get("sandboxes") == "0" {
 		return a.zones.admin.ShortNodes(r.Context(), a.zoneOf(r))
 	}
+	lists := a.otherLists
+	if a.zoneOf(r) == a.zones.own {
+		lists = a.ownLists
+	}
 	select {
-	case a.lists <- struct{}{}:
-		defer func() { <-a.lists }() // before the response is written, so a slow reader delays nobody
+	case lists <- struct{}{}:
+		defer func() { <-lists }() // before the response is written, so a slow reader delays nobody
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}

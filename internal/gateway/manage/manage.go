@@ -51,7 +51,10 @@ func Register(g *gateway.Gateway, deps Deps) *API {
 			store: g.Deps.Objects, zones: zones, limits: g.Limits, url: g.FunctionURL, log: g.Deps.Log,
 			secrets: &secrets{deps.Vault, g.Finder, zones, deps.Sources}, checking: make(chan struct{}, maxContentChecks),
 		},
-		admin:    &adminRoutes{zones, g.Finder, g, deps.Report, g.Pacer, make(chan struct{}, maxFullLists)},
+		admin: &adminRoutes{
+			zones: zones, finder: g.Finder, gateway: g, report: deps.Report, pacer: g.Pacer,
+			ownLists: make(chan struct{}, maxFullLists), otherLists: make(chan struct{}, maxFullLists),
+		},
 		accounts: &accounts{g.Deps.Access, g.Finder, g.Auth, zones},
 	}
 	m.functionRoutes()

@@ -159,7 +159,7 @@ func (l *Link) upPerMB(now time.Time) float64 {
 
 // Clear reports whether the link is as fast as a LAN, misses no receipt, and would need no ping if it were idle.
 func (l *Link) Clear(now time.Time) bool {
-	fast := l.RTTMs(now)+l.up.delayMs < maxClearMs
+	fast := l.RTTMs(now) < maxClearMs && l.up.delayMs < 1 // only further pings correct the price of a late one
 	return fast && len(l.unacked) == 0 && now.Sub(l.pingedAt) < idlePingInterval
 }
 
