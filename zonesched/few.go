@@ -14,8 +14,8 @@ const (
 	// smallZone is up to how many nodes each decision prices all its candidates, and each eviction afresh.
 	smallZone = 32
 	fewNodes  = 2
-	// One decision in fullEvery prices all candidates anyway, for exploration, prewarming and fasterNode.
-	fullEvery = 16
+	// One decision in fullPart prices all candidates anyway, for exploration, prewarming and fasterNode.
+	fullPart = 16
 )
 
 // gatherFew prices fewNodes, and reports whether they suffice. They do if both cost about the average of such calls on
@@ -27,7 +27,7 @@ func (pr *pricer) gatherFew(now time.Time, c *call) bool {
 	if !isOwnRule || !isPlain || !pr.fleet.isLarge() || len(f.h.nodes) < fewNodes || f.h.idle < fewNodes {
 		return false
 	}
-	if pk.rng.IntN(fullEvery) == 0 {
+	if pk.rng.IntN(fullPart) == 0 {
 		return false
 	}
 	pk.call, pk.nodes = c, pk.nodes[:0]

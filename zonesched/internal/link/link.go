@@ -22,7 +22,7 @@ const (
 	pullRounds = 3
 	// Pings measure the round trip and the queue of other traffic. They are frequent for activeFor after a prediction.
 	activePingInterval, idlePingInterval, activeFor = time.Second, 20 * time.Second, 10 * time.Second
-	// maxClearMs is the longest round trip of a clear link, with the uplink's queue. A longer one may keep calls away,
+	// maxClearMs is the longest round trip of a clear link. A longer one may keep calls away,
 	// and then only pings can correct it.
 	maxClearMs = 10
 	// grantWeight is the weight of one grant in the mean wait on the downlink.
