@@ -182,3 +182,26 @@ func TestDeletionWaitsOnlyForJoinedSitesWithTheTenant(t *testing.T) {
 		t.Errorf("the next tenant with this name would be at the site: %+v", shop)
 	}
 }
+
+func TestNewTenantInheritsOnlyTheDeletedOnesNames(t *testing.T) {
+	s := newScript(t)
+	preview := func(name string, wantInherited int) {
+		t.Helper()
+		before := s.c.InheritedNames("acme")
+		s.ok(Command{Kind: PutTenant, Tenant: "acme"})
+		s.ok(Command{Kind: PutFunction, Function: function("acme", name)})
+		s.ok(Command{Kind: DeleteFunction, Tenant: "acme", Name: name})
+		s.ok(s.state(api.TenantActive)) // as a change of its limits
+		if before != wantInherited {
+			t.Errorf("before %s: %d names are inherited, want %d", name, before, wantInherited)
+		}
+	}
+	preview("a", 0)
+	preview("b", 0)
+	s.ok(s.state(api.TenantDeleting))
+	s.purge()
+	s.ok(s.state(api.TenantActive))
+	preview("c", 2)
+	preview("a", 2)
+	preview("d", 1)
+}

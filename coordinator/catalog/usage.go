@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"maps"
 
 	"github.com/rubato-faas/rubato/api"
@@ -45,6 +46,26 @@ func (c *Catalog) Usage(tenant string) Usage {
 		Functions: c.live[FunctionEntry], Names: c.names[FunctionEntry] + c.names[ResourceEntry],
 		Versions: c.versions, Bytes: c.bytes,
 	}
+}
+
+// InheritedNames returns how many of a tenant's Usage.Names are left from a deleted tenant with its name. Those are the
+// deleted entries and revoked tokens from before its first deployment, which adds its TenantEntry again. It reads the
+// whole catalog if there was such a tenant.
+func (c *Catalog) InheritedNames(tenant string) (names int) {
+	account := c.get(ResourceEntry, api.ResourceKey(api.KindAccount, tenant, tenant))
+	if account == nil || account.Resource.Account.DeletedMs == 0 {
+		return 0
+	}
+	since := cmp.Or(c.get(TenantEntry, tenant), account).Rev
+	for _, e := range c.entries {
+		r := e.Resource
+		isOwn := r != nil && r.Tenant == tenant || e.Function != nil && e.Function.Tenant == tenant
+		isRevoked := r != nil && r.Token != nil && r.Token.RevokedMs != 0
+		if isOwn && e.Rev < since && (e.Deleted || isRevoked) {
+			names++
+		}
+	}
+	return names
 }
 
 // Usages returns what each tenant has.

@@ -40,18 +40,22 @@ func (q *quota) reserve(raft *raftlog.Log, cmd *catalog.Command) (release func()
 	var tenant string
 	var by, own, all catalog.Usage
 	var functions int // the tenant's limit
+	var inherited int // names; only counted if they matter
 	if err := raft.ReadStale(func(c *catalog.Catalog) {
 		tenant, by = c.Growth(cmd)
 		own, all = c.Usage(tenant), c.Usage("")
 		if a := c.Account(tenant); a != nil {
 			functions = min(a.Limits.Functions, catalog.MaxFunctions)
 		}
+		if most := functions * q.namesPerFunction; most > 0 && by.Names > 0 && own.Names+q.pending[tenant].Names >= most {
+			inherited = c.InheritedNames(tenant)
+		}
 	}); err != nil {
 		return nil, err
 	}
 	own, all = own.Plus(q.pending[tenant]), all.Plus(q.all)
 	byOperator := cmd.Kind == catalog.SetAccess || strings.HasPrefix(cmd.RequestID, "restore-")
-	if most := functions * q.namesPerFunction; most > 0 && by.Names > 0 && own.Names >= most && !byOperator {
+	if most := functions * q.namesPerFunction; most > 0 && by.Names > 0 && own.Names-inherited >= most && !byOperator {
 		return nil, fmt.Errorf("%w: all %d names for functions, schedules, sources, secrets and tokens are taken, "+
 			"including deleted ones: use an earlier name again. They depend on this: %s", api.ErrDenied, most,
 			api.DescribeLimit(tenant, "functions", fmt.Sprint(functions)))
