@@ -803,3 +803,21 @@ func TestArtifactsAreShared(t *testing.T) {
 		t.Errorf("another artifact's node is taken for %v", got)
 	}
 }
+
+func TestAbsentLargeNodeIsNotTheCallersFault(t *testing.T) {
+	b := newBed(t, nil)
+	b.limit(noLimit, func(f *api.Function) { f.Version, f.MemoryMB = 2, 2000 })
+	callAfter := func(d time.Duration, want api.Code) {
+		t.Helper()
+		b.silence(d)
+		b.node("small", 1, 0)
+		b.invoke("i", "f")
+		b.responded("i", want)
+	}
+	callAfter(0, api.CodeInvalid)
+	hb := b.report("large", 1, 0)
+	hb.MemMB = 4000
+	b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+	callAfter(nodeRetention-time.Minute, api.CodeUnavailable)
+	callAfter(2*time.Minute, api.CodeInvalid)
+}

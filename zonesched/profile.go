@@ -264,8 +264,8 @@ func (p *profile) largestIn() int {
 }
 
 // whyUnplaceable says why no node in service can run f, with an error code; empty if one can. If labels are missing,
-// the caller may retry, since such a node may come back. If memory is missing, a retry is pointless: a node's memory
-// does not grow.
+// the caller may retry, since such a node may come back. If memory is missing, a retry is pointless, unless a large
+// enough node was seen within nodeRetention.
 func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
 	if f.excluded {
 		return api.CodeUnavailable, f.whyPinned(fl.cfg.Zone)
@@ -290,6 +290,10 @@ func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
 	switch {
 	case f.model != "":
 		return api.CodeUnavailable, fmt.Sprintf("no server in service in zone %s has the model %s", fl.cfg.Zone, f.model)
+	case fits && fl.hasSeenNodeFor(f):
+		return api.CodeUnavailable, fmt.Sprintf(
+			"function %s wants %d MB: the nodes that are large enough are out of service", f.spec.Name, f.spec.MemoryMB,
+		)
 	case needs == "" && fits:
 		return api.CodeInvalid, fmt.Sprintf(
 			"function %s wants %d MB: no node in service is that large", f.spec.Name, f.spec.MemoryMB,
@@ -307,4 +311,12 @@ func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
 	return api.CodeUnavailable, fmt.Sprintf(
 		"function %s needs %s: no node in service in zone %s offers that", f.spec.Name, needs, fl.cfg.Zone,
 	)
+}
+
+// hasSeenNodeFor reports whether a node that can run f has reported within nodeRetention, in service or not.
+func (fl *fleet) hasSeenNodeFor(f *function) bool {
+	suits := func(n *node) bool {
+		return n.spec.memMB >= f.leastMB() && fl.tickedAt.Sub(n.contact.lastSeen) < nodeRetention
+	}
+	return slices.ContainsFunc(f.on, func(p *profile) bool { return slices.ContainsFunc(p.nodes, suits) })
 }
