@@ -26,7 +26,7 @@ gateways: {replicas: 2}
 pools:
   default: null
   landlock: {autoscaling: {enabled: true}, tags: [ssd], settings: {log.format: json}}
-  userns: {profile: userNamespaces, replicas: 0}
+  userns: {profile: userNamespaces, autoscaling: {enabled: true, metric: wantedNodes}}
   privileged: {profile: privileged, accelerator: gpu-a100, resources: {limits: {nvidia.com/gpu: 1}}}
 userNamespaces: {appArmorProfile: rubato}
 sites: {enabled: true}
@@ -126,5 +126,22 @@ func TestCompatValues(t *testing.T) {
 	}
 	if out, err := render("pools: {default: {replicas: 0}}"); !strings.Contains(out, "replicas: 0") {
 		t.Errorf("a pool cannot be empty: %v", err)
+	}
+}
+
+func TestCompatWantedNodesNeedADedicatedClass(t *testing.T) {
+	const wanted = "autoscaling: {enabled: true, metric: wantedNodes}"
+	for pools, want := range map[string]string{
+		"a: {" + wanted + "}, b: {deriveClass: true}":        `values: ["a","a-gvisor"]`,
+		"a: {" + wanted + ", class: default}, default: null": `values: ["default",`,
+		"a: {" + wanted + ", deriveClass: true}":             "remove deriveClass",
+		"a: {" + wanted + ", settings: {class: x}}":          "not in settings",
+		"a: {" + wanted + "}, b: {class: a}":                 "pool b shares a",
+		"a: {autoscaling: {enabled: true}}, b: {class: a}":   "rubato_node_utilization",
+	} {
+		out, err := render("pools: {" + pools + "}")
+		if !strings.Contains(fmt.Sprint(out, err), want) {
+			t.Errorf("%s: want %s; error: %v", pools, want, err)
+		}
 	}
 }

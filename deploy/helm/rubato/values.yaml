@@ -76,9 +76,11 @@ poolDefaults:
     limits: {cpu: 2, memory: 4Gi}
   # Limit of the local disk for code, images and cached objects.
   storage: 20Gi
-  # Needs the metric rubato_node_utilization from a custom metrics adapter.
+  # Needs a metrics adapter, see docs/guides/autoscaling.md.
   autoscaling:
     enabled: false
+    # utilization counts running calls. wantedNodes also counts waiting calls and warm sandboxes.
+    metric: utilization
     minReplicas: 1
     maxReplicas: 10
     targetPercent: 60

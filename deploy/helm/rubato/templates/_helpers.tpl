@@ -246,3 +246,27 @@ spec:
 ---
 {{ include "rubato.disruptionBudget" . }}
 {{- end }}
+
+{{/* Takes the root, a pool's name and its values. The zone wants nodes by class, so that must name only this pool. */}}
+{{- define "rubato.checkOwnClass" -}}
+{{- $root := index . 0 }}
+{{- $name := index . 1 }}
+{{- $pool := index . 2 }}
+{{- $class := $pool.class | default $name }}
+{{- $needs := printf "pool %s: autoscaling.metric wantedNodes needs a dedicated class" $name }}
+{{- if $pool.deriveClass }}{{ fail (print $needs ": remove deriveClass") }}{{ end }}
+{{- range $otherName, $own := $root.Values.pools }}
+{{- if not (kindIs "invalid" $own) }}
+{{- $other := mergeOverwrite (deepCopy $root.Values.poolDefaults) $own }}
+{{- range $settings := list $root.Values.settings $other.settings }}
+{{- if or (hasKey ($settings | default dict) "class") (hasKey ($settings | default dict) "node.node.node.class") }}
+{{- fail (print $needs ": set the class of pools in their value class, not in settings") }}
+{{- end }}
+{{- end }}
+{{- $shares := eq (trimSuffix "-gvisor" $class) ($other.class | default $otherName | trimSuffix "-gvisor") }}
+{{- if and $shares (ne $otherName $name) (not $other.deriveClass) }}
+{{- fail (printf "%s, but pool %s shares %s" $needs $otherName $class) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}

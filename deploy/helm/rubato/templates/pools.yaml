@@ -20,9 +20,22 @@ spec:
   minReplicas: {{ int $pool.autoscaling.minReplicas }}
   maxReplicas: {{ int $pool.autoscaling.maxReplicas }}
   metrics:
+    {{- if eq ($pool.autoscaling.metric | default "") "wantedNodes" }}
+    {{- include "rubato.checkOwnClass" (list $ $name $pool) }}
+    - type: External
+      external:
+        metric:
+          name: rubato_zone_wanted_nodes
+          selector:
+            matchLabels: {service: {{ print $.Release.Name "-metrics" | quote }}}
+            # Nodes with gVisor add a suffix to their class.
+            matchExpressions:
+              - {key: class, operator: In, values: {{ list $settings.class (print $settings.class "-gvisor") | toJson }}}
+    {{- else }}
     - type: Pods
       pods:
         metric: {name: rubato_node_utilization}
+    {{- end }}
         target: {type: AverageValue, averageValue: {{ mul $pool.autoscaling.targetPercent 10 }}m}
   behavior:
     # A node that leaves takes its warm sandboxes and its cache along.
