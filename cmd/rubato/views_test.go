@@ -35,7 +35,7 @@ func TestStatesInWords(t *testing.T) {
 		Links: []api.LinkEstimate{{Zone: "core", RTTMs: 40, UpMbps: 9.81}},
 	}
 	for i, want := range []string{"1.2 in, 0.1 out", "1.2 of 500 MB", "core: RTT 40.0 ms, up 9.8 Mbit/s, down unknown"} {
-		if c := optionalColumns()[i]; c.cell(site) != want || c.cell(&api.Digest{}) != "" {
+		if c := optionalColumns(false)[i]; c.cell(site) != want || c.cell(&api.Digest{}) != "" {
 			t.Errorf("%s: %q, want %q; at the hub: %q", c.heading, c.cell(site), want, c.cell(&api.Digest{}))
 		}
 	}
