@@ -404,16 +404,21 @@ func (c *Client) SetPolicy(ctx context.Context, p PolicyChange, out any) error {
 // Drain takes a node out of service until Undrain. Its calls finish there, and new ones go to other nodes. zone "" is
 // the gateway's own. The node's new state is read into out, in the form of Look("nodes").
 func (c *Client) Drain(ctx context.Context, zone, node string, out any) error {
-	return c.drain(ctx, http.MethodPut, zone, node, out)
+	return c.drain(ctx, http.MethodPut, node, ofZone(zone), out)
+}
+
+// HandOver is like Drain, but first waits up to 45 s until the node's functions are warm on other nodes.
+func (c *Client) HandOver(ctx context.Context, zone, node string, out any) error {
+	return c.drain(ctx, http.MethodPut, node, "?hand_over=true&zone="+url.QueryEscape(zone), out)
 }
 
 // Undrain puts a node back into service.
 func (c *Client) Undrain(ctx context.Context, zone, node string, out any) error {
-	return c.drain(ctx, http.MethodDelete, zone, node, out)
+	return c.drain(ctx, http.MethodDelete, node, ofZone(zone), out)
 }
 
-func (c *Client) drain(ctx context.Context, method, zone, node string, out any) error {
-	path := "/v1/nodes/" + url.PathEscape(node) + "/drain" + ofZone(zone)
+func (c *Client) drain(ctx context.Context, method, node, query string, out any) error {
+	path := "/v1/nodes/" + url.PathEscape(node) + "/drain" + query
 	return c.json(ctx, request{method: method, path: path, idempotent: true}, out)
 }
 

@@ -93,13 +93,15 @@ const (
 	EvAcquit
 	// EvJoin: a further caller waits for the call ID, since it has the same idempotency key.
 	EvJoin
+	// EvHandOver: the node ID will drain soon. It is repeated while Inspector.HandOverPending is true.
+	EvHandOver
 )
 
 var eventNames = [...]string{
 	"arrive", "completion", "heartbeat", "wake", "tick", "cancel", "forward_done", "model", "functions", "lead",
 	"shares", "grant", "policy", "prewarm", "unsent", "depose", "held", "objects",
 	"brought", "stage", "secrets", "expect", "histories", "confirmed", "receipt", "streamed", "accounts", "purge",
-	"trial", "acquit", "join",
+	"trial", "acquit", "join", "hand_over",
 }
 
 // Event is one input of Step. Step does not keep the Event, but it keeps what the Event points to: that must not

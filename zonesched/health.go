@@ -12,6 +12,7 @@ type health struct {
 	live        bool
 	silent      bool // it has not reported under this leader's epoch yet
 	suspect     bool // its reports are overdue, see silence.go
+	leaving     bool // it will drain soon, see leaving.go
 	draining    bool
 	unreachable bool // it is not subscribed; it gets no calls until its next report
 	quarantined bool

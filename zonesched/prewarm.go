@@ -10,10 +10,10 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 )
 
-// prewarms are starts of sandboxes without a call. There are six reasons: a function always wants some warm
+// prewarms are starts of sandboxes without a call. There are seven reasons: a function always wants some warm
 // sandboxes (fillMinWarm), an operator asks for some now (prewarmAsked), its keys need more memory (outgrown), the
-// policy finds that one more is worth it (prewarmFor), a call is expected (warmAhead), or a version is about to be
-// deployed (stage).
+// policy finds that one more is worth it (prewarmFor), a call is expected (warmAhead), a version is about to be
+// deployed (stage), or a node is leaving (handOver).
 type prewarms struct {
 	fleet    *fleet
 	counters *zoneview.Counters
@@ -95,7 +95,7 @@ func (pw *prewarms) ask(id string, minWarm int) {
 func (f *function) boxes(limit int) int {
 	have := 0
 	for _, n := range f.h.nodes {
-		if n.health.serves() && n.fits(f) && !f.isAvoiding(n) {
+		if n.health.serves() && !n.health.leaving && n.fits(f) && !f.isAvoiding(n) {
 			if have += n.boxes(f); have >= limit {
 				break
 			}
@@ -165,7 +165,8 @@ func (fl *fleet) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 			rank++
 		}
 		victims, enough := n.kind().victimsFor(now, n, f)
-		if !enough || anyAtMinWarm(victims) || len(victims) > 0 && !mayEvict || slices.Contains(victims, f.h) {
+		isProtected := anyAtMinWarm(victims) || slices.Contains(victims, f.h) || f.mustSpare(now, victims)
+		if !enough || isProtected || len(victims) > 0 && !mayEvict {
 			return
 		}
 		if best == nil || rank < least || rank == least && n.free() > best.free() {
@@ -207,7 +208,7 @@ func (n *node) mayPrewarm(f *function) bool {
 	if n.spec.server != nil { // it may have a single slot
 		return true
 	}
-	if n.fleet.totals.warming >= warmStep && float64(n.load.prewarms) >= n.cpu.units {
+	if n.health.leaving || n.fleet.totals.warming >= warmStep && float64(n.load.prewarms) >= n.cpu.units {
 		return false
 	}
 	if t := &n.profile.totals; f.staged {
@@ -231,7 +232,7 @@ func anyAtMinWarm(out []*holding) bool {
 
 // prewarmFor starts a sandbox of f on n for a decision. It does nothing if n is nil, or in the pause after a failure.
 func (z *Zone) prewarmFor(now time.Time, f *function, n *node, out []Action) []Action {
-	if n == nil || now.Before(f.warmAt) || f.home() != nil || f.isAvoiding(n) {
+	if n == nil || n.health.leaving || now.Before(f.warmAt) || f.home() != nil || f.isAvoiding(n) {
 		return out
 	}
 	if n.needsDownload(now, f, n.sandbox(f.h)) {

@@ -118,19 +118,19 @@ func (pw *prewarms) newStage(now time.Time, id string, spec api.Function) *stage
 	pw.fleet.describeVersion(f.h, &spec)
 	if current != nil {
 		f.inheritShare(current.h)
-		s.want = max(s.want, current.boxesInUse(now))
+		s.want = max(s.want, min(current.boxes(api.MaxMinWarm), current.boxesNeeded(now)))
 	}
 	return s
 }
 
-// boxesInUse is how many of its sandboxes f needs at its present rate, so that half of their capacity is in use.
-func (f *function) boxesInUse(now time.Time) int {
+// boxesNeeded is how many sandboxes f needs at its present rate, so that half of their capacity is in use.
+func (f *function) boxesNeeded(now time.Time) int {
 	perCall := 1 / float64(f.spec.CallsPerSandbox())
 	if u := &f.h.use; u.share.n > 0 {
 		perCall = max(perCall, min(u.share.v/api.WholeSlot, 1))
 	}
 	needed := math.Ceil(2 * f.rate(now) * f.runMs.v / 1000 * perCall)
-	return min(f.boxes(api.MaxMinWarm), int(min(needed, api.MaxMinWarm)))
+	return int(min(needed, api.MaxMinWarm))
 }
 
 // advanceStage starts the sandboxes that are missing, as far as there is capacity, and ends the stage if it is

@@ -181,6 +181,8 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		z.peers.budget.restore(now, ev.Spending)
 	case EvAcquit:
 		z.fleet.acquitNode(ev.ID)
+	case EvHandOver:
+		out = z.handOver(now, z.fleet.byName[ev.ID], out)
 	case EvStage:
 		out = z.stage(now, ev, out)
 	}

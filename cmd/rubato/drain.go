@@ -21,7 +21,7 @@ import (
 
 func newDrain(g *globals) *cobra.Command {
 	var zone, region string
-	var undo bool
+	var undo, handOver bool
 	cmd := &cobra.Command{
 		Use: "drain NODE", Short: "Drain a node or a region, or return it to service",
 		Args: func(cmd *cobra.Command, a []string) error {
@@ -65,6 +65,8 @@ Repeat the command to see what is left.`,
 			}
 			if undo {
 				change = c.Undrain
+			} else if handOver {
+				change = c.HandOver
 			}
 			fmt.Fprintf(out, "%s is %s: %d running calls; sandboxes: %s.\n",
 				a[0], nodeState(&nodes[i]), nodes[i].Running, sandboxes(&nodes[i]))
@@ -93,6 +95,9 @@ Repeat the command to see what is left.`,
 	g.addZone(cmd, &zone)
 	cmd.Flags().BoolVar(&undo, "undo", false, "return the node or region to service")
 	cmd.Flags().StringVar(&region, "region", "", "drain all zones of this region")
+	cmd.Flags().BoolVar(&handOver, "hand-over", false, "first wait up to 45s until its functions are warm elsewhere")
+	cmd.MarkFlagsMutuallyExclusive("hand-over", "undo")
+	cmd.MarkFlagsMutuallyExclusive("hand-over", "region")
 	cmd.MarkFlagsMutuallyExclusive("zone", "region")
 	return cmd
 }

@@ -2174,6 +2174,11 @@ paths:
       operationId: drainNode
       tags: [Operations]
       summary: Drain a node
+      parameters:
+        - name: hand_over
+          in: query
+          description: First wait up to 45 s until the node's functions are warm on other nodes.
+          schema: {type: boolean, default: false}
       security: [{operatorToken: []}]
       responses:
         '200':

@@ -9,6 +9,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/meter"
+	"github.com/rubato-faas/rubato/zonesched"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/internal/query"
 	"github.com/rubato-faas/rubato/zonesched/schedule"
@@ -59,6 +60,10 @@ func (q *queries) registerZone(m *query.Mux) {
 	admin.QueryCertificates.Handle(m, q.admin.PassRenewal)
 	admin.QueryProblems.Handle(m, onLoop(q, func(query.None) zoneview.Problems { return q.sched.problems() }))
 	admin.QueryNode.Handle(m, q.node)
+	admin.QueryHandOver.Handle(m, onLoop(q, func(name string) bool {
+		q.sched.Step(&zonesched.Event{Kind: zonesched.EvHandOver, ID: name})
+		return q.sched.view.HandOverPending(name)
+	}))
 	admin.QueryDrain.Handle(m, func(ctx context.Context, name string) (zoneview.Node, error) {
 		return q.drain(ctx, name, false)
 	})

@@ -112,12 +112,21 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	parts := cfg.parts(log, fleet)
 	state.parts.Store(&parts)
 	drain := max(cfg.Scheduler.Zone.DrainTimeout, cfg.Node.Node.DrainTimeout)
+	drain += max(cfg.Node.Node.HandOver-cfg.freeHandOver(), 0)
 	return runParts(ctx, broken, parts, cfg.Scheduler.HTTP.Linger+drain+stopMargin, log)
 }
 
 // stopMargin is the time that a shutdown may take beyond http.linger and the longest drain timeout. It covers a
 // leader's handover, and web servers that ignore SIGTERM.
 const stopMargin = 15 * time.Second
+
+// freeHandOver is the part of stopMargin in which the node hands over. A pool's machine has no leader that needs it.
+func (c *Config) freeHandOver() time.Duration {
+	if c.Node.Ephemeral && !c.Runs(RoleScheduler) {
+		return 10 * time.Second
+	}
+	return 0
+}
 
 // parts returns the daemons in the order of their start. They stop in the opposite order: the scheduler before the
 // node, which still has to run its queued calls.

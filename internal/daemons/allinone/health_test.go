@@ -75,6 +75,8 @@ func TestPoolsOfNodesAndGateways(t *testing.T) {
 		start(t, file, values)
 		if cfg, _ := load(file, nil); !cfg.Node.Ephemeral {
 			t.Errorf("%s does not count as a pool", pool)
+		} else if (cfg.Node.Node.HandOver > 0) != cfg.Runs("node") {
+			t.Errorf("%s hands over for %v", pool, cfg.Node.Node.HandOver)
 		}
 		await("/readyz", "200 ok")
 		await("/metrics", metric)

@@ -57,8 +57,20 @@ func sinceParam(r *http.Request) (uint64, error) {
 	return since, nil
 }
 
+// handOverTimeout limits the handover before a drain. It is below the timeout of the CLI and of most proxies.
+const handOverTimeout = 45 * time.Second
+
 // drain serves PUT and DELETE /v1/nodes/{node}/drain. It responds with the node's new state.
 func (a *adminRoutes) drain(r *http.Request, _ gateway.Caller) (any, error) {
+	handOver, err := httpio.BoolParam(r, "hand_over")
+	if err != nil {
+		return nil, err
+	}
+	if handOver && r.Method == http.MethodPut {
+		ctx, cancel := context.WithTimeout(r.Context(), handOverTimeout)
+		defer cancel()
+		a.zones.admin.HandOver(ctx, a.zoneOf(r), r.PathValue("node"))
+	}
 	return a.zones.admin.Drain(r.Context(), a.zoneOf(r), r.PathValue("node"), r.Method == http.MethodDelete)
 }
 

@@ -1,15 +1,15 @@
 package noded
 
 import (
-	"encoding/json"
-	"errors"
+	"context"
 	"fmt"
-	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/durable"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 )
 
@@ -17,14 +17,7 @@ import (
 const drainedFile = "drained.json"
 
 func loadDrained(path string) (out bool, err error) {
-	b, err := os.ReadFile(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return false, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(b, &out)
-	}
-	if err != nil {
+	if err := readJSON(path, &out); err != nil {
 		return false, fmt.Errorf("noded read %s: %w (remove the file if the node may take calls)", path, err)
 	}
 	return out, nil
@@ -40,4 +33,21 @@ func (d *Daemon) onDrain(o *wire.Drain, replyTo string) {
 		d.loop.post(nodeagent.Event{Kind: nodeagent.EvService, Out: !o.Undo})
 	}
 	d.conn.Send(replyTo, r)
+}
+
+// handOverReplyTimeout is how long a leader that hangs delays a shutdown.
+const handOverReplyTimeout = time.Second
+
+// handOver waits while the leader starts this node's functions elsewhere. A query that fails leaves the last reply in
+// force: so an older or absent leader causes no wait, and a failover does not end one.
+func (d *Daemon) handOver() {
+	ctx, cancel := context.WithTimeout(d.loop.ctx, d.cfg.HandOver)
+	defer cancel()
+	query := &wire.Query{Kind: "hand-over", Arg: d.cfg.Name}
+	for pending := false; ctx.Err() == nil; tasks.Sleep(ctx, wire.HandOverInterval) {
+		_ = askLeader(ctx, d.conn, d.cfg.Zone, query, handOverReplyTimeout, &pending)
+		if !pending {
+			return
+		}
+	}
 }

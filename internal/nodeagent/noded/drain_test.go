@@ -4,11 +4,15 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/sandbox"
+	"github.com/rubato-faas/rubato/messaging"
 )
 
 // drain sends an operator's order and waits for the node's answer.
@@ -106,5 +110,48 @@ func TestDrainThatCannotBeStored(t *testing.T) {
 	b.run("i1")
 	if c := b.completion("i1"); c.Outcome != api.OutcomeOK {
 		t.Errorf("a node that is in service: %+v", c)
+	}
+}
+
+func TestHandOverBeforeAShutdown(t *testing.T) {
+	const limit = 4 * time.Second
+	for name, c := range map[string]struct {
+		replies []string // the last one repeats
+		wait    time.Duration
+	}{
+		"no leader":      {},
+		"older leader":   {[]string{"error"}, 0},
+		"hung leader":    {[]string{"none"}, handOverReplyTimeout},
+		"nothing needed": {[]string{"false"}, 0},
+		"failover":       {[]string{"true", "error", "true", "false"}, 3 * wire.HandOverInterval},
+		"slow start":     {[]string{"true"}, limit},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := newBed(t, nil)
+			b.cfg.HandOver = limit
+			var asked atomic.Int64
+			if c.replies != nil {
+				b.subscribe(wire.SubjectLeader("z", "query"), func(m *messaging.Msg) {
+					switch reply := c.replies[min(int(asked.Add(1)), len(c.replies))-1]; reply {
+					case "error":
+						b.send(m.Reply, wire.NewQueryReply(&wire.Query{}, nil, api.ErrInvalid))
+					case "true", "false":
+						b.send(m.Reply, wire.NewQueryReply(&wire.Query{}, []byte(reply), nil))
+					}
+				})
+			}
+			stop, _ := b.start()
+			began, stopped := time.Now(), make(chan error)
+			go func() { stopped <- stop() }()
+			for hb := b.beat(); !hb.Draining; {
+				hb = b.beat()
+			}
+			if waited := time.Since(began); waited != c.wait {
+				t.Errorf("%s: it drained after %v of virtual time, want %v", name, waited, c.wait)
+			}
+			if err := <-stopped; err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }

@@ -44,7 +44,9 @@ type Config struct {
 	// StartTimeout limits the start of a sandbox, after its function is prepared. If the function's own timeout is
 	// longer, that one counts: the first call waits for the start, and has that much time.
 	StartTimeout time.Duration `koanf:"start_timeout" doc:"sandbox start timeout, or the function's timeout if longer"`
-	// DrainTimeout limits how long Run waits for running calls after its context is done.
+	// HandOver limits how long Run still takes calls after its context is done, while its functions start elsewhere.
+	HandOver time.Duration `koanf:"hand_over" doc:"time to wait for replacement sandboxes at shutdown; 10s in a pool"`
+	// DrainTimeout limits how long Run then waits for running calls.
 	DrainTimeout time.Duration `koanf:"drain_timeout" doc:"time to wait for running calls at shutdown"`
 	// LogOutput writes what functions print to Deps.Output. LogOutputRate limits that, see logExporter.
 	LogOutput     bool `koanf:"log_output" doc:"write the output of functions to stderr as JSON lines"`
@@ -69,8 +71,8 @@ func (c Config) Validate() error {
 	v.Require(c.Dir != "", "dir: want a directory for the node's state")
 	v.Require(c.Heartbeat >= 10*time.Millisecond && c.Heartbeat <= time.Minute,
 		"heartbeat %v: want 10ms-1m", c.Heartbeat)
-	v.Require(c.FetchTimeout > 0 && c.StartTimeout > 0 && c.DrainTimeout >= 0,
-		"fetch_timeout, start_timeout and drain_timeout: want positive durations")
+	v.Require(c.FetchTimeout > 0 && c.StartTimeout > 0 && c.HandOver >= 0 && c.DrainTimeout >= 0,
+		"fetch_timeout, start_timeout, hand_over and drain_timeout: want positive durations")
 	v.Require(!c.LogOutput || c.LogOutputRate >= 1 && c.LogOutputRate <= 1_000_000,
 		"log_output_rate %d: want 1-1000000 lines per second", c.LogOutputRate)
 	return v.Err()
@@ -189,7 +191,7 @@ func capabilities(runtimes map[api.Runtime]sandbox.Runtime) []string {
 	return slices.Compact(runs)
 }
 
-// Run serves until ctx is done. Then it rejects new calls, waits for running ones (DrainTimeout)
+// Run serves until ctx is done. Then it hands over, rejects new calls, waits for running ones (DrainTimeout)
 // and the acknowledgements of their completions, and closes its sandboxes.
 func (d *Daemon) Run(ctx context.Context) error {
 	defer d.cancel()
@@ -227,7 +229,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 		serverChanged = s.Changed()
 		d.loop.tasks.Go(func() { s.Run(d.loop.ctx) })
 	}
-	done, killed := ctx.Done(), d.loop.ctx.Done()
+	done, killed, handedOver := ctx.Done(), d.loop.ctx.Done(), make(chan struct{}, 1)
 	var drainTimeout <-chan time.Time
 	mailbox := d.loop.mailbox
 	for mailbox.Drain(); ; {
@@ -241,8 +243,11 @@ func (d *Daemon) Run(ctx context.Context) error {
 		case <-serverChanged:
 			do = d.syncServer
 		case <-done:
-			done, drainTimeout = nil, time.After(d.cfg.DrainTimeout)
+			done = nil
 			d.serving.Store(false)
+			do = func() { d.loop.tasks.Go(func() { d.handOver(); handedOver <- struct{}{} }) }
+		case <-handedOver:
+			drainTimeout = time.After(d.cfg.DrainTimeout)
 			do = func() { d.draining = true; d.step(nodeagent.Event{Kind: nodeagent.EvDrain}) }
 		case <-killed: // or the epoch could not be saved
 			killed, do = nil, mailbox.Close

@@ -32,7 +32,7 @@ const (
 func (d *Daemon) reportUsage() (stop func()) {
 	file := filepath.Join(d.cfg.Dir, usageFile)
 	var left []usage.Queue
-	if err := readUsage(file, &left); err != nil {
+	if err := readJSON(file, &left); err != nil {
 		d.log.Error("the usage from before the restart is lost", "err", err)
 		left = nil
 	}
@@ -88,33 +88,38 @@ func UsageSender(
 	ctx context.Context, conn *messaging.Conn, zone string, epoch api.Epoch,
 ) func(*usage.Report) (usage.Receipt, error) {
 	return func(r *usage.Report) (receipt usage.Receipt, err error) {
-		ctx, cancel := context.WithTimeout(ctx, usageTimeout)
-		defer cancel()
 		r.Epoch = epoch
-		var reply wire.QueryReply
 		b, err := json.Marshal(r)
 		if err == nil {
-			query := &wire.Query{Kind: usage.QueryKind, Arg: string(b)}
-			err = conn.Request(ctx, wire.SubjectLeader(zone, "query"), query, &reply)
-		}
-		if err == nil {
-			b, err = reply.JSON()
-		}
-		if err == nil {
-			err = json.Unmarshal(b, &receipt)
+			err = askLeader(ctx, conn, zone, &wire.Query{Kind: usage.QueryKind, Arg: string(b)}, usageTimeout, &receipt)
 		}
 		return receipt, err
 	}
 }
 
-func readUsage(file string, left *[]usage.Queue) error {
+func askLeader(ctx context.Context, c *messaging.Conn, zone string, q *wire.Query, limit time.Duration, out any) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	var reply wire.QueryReply
+	if err := c.Request(ctx, wire.SubjectLeader(zone, "query"), q, &reply); err != nil {
+		return err
+	}
+	b, err := reply.JSON()
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, out)
+}
+
+// readJSON leaves out unchanged if the file does not exist.
+func readJSON(file string, out any) error {
 	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	return json.Unmarshal(b, left)
+	return json.Unmarshal(b, out)
 }
 
 func writeUsage(file string, left []usage.Queue) error {

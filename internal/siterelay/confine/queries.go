@@ -91,7 +91,7 @@ func tenantOf(q *wire.Query) (tenant string, known bool) {
 	switch q.Kind {
 	case "zone", "serving", "drain-zone", "tenants", "model", "llm", "models", "flush", "nodes", "node", "drain",
 		"undrain", "modes", "policy", "trial", "start-trial", "stop-trial", "explain", "decisions", "ended", "revision",
-		"saved", "known", "held", "profile", "certificates", "problems":
+		"saved", "known", "held", "profile", "certificates", "problems", "hand-over":
 		return "", true
 	case "hour", "use", "routes", "sandboxes", "limits", "prewarm", "printers", "schedules", "schedule", "run-schedule",
 		"brokers", "sources", "secret", "runs":
