@@ -183,7 +183,7 @@ func TestAbandonedRequestsOfASilentServer(t *testing.T) {
 				s := &pollServer{t: t, webServer: newWebServer(b)}
 				server := &http.Server{Handler: s}
 				go func() { _ = server.Serve(ln) }()
-				defer server.Close()
+				defer func() { _ = server.Close() }()
 				scene(s)
 				s.wantOpen(0)
 			})
