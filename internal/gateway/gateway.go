@@ -20,6 +20,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/places"
@@ -89,7 +90,8 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	}
 	pacer, finder := httpio.Pacer{Grace: cfg.BodyGrace}, Finder{deps.Catalog, deps.Copying}
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
-	byFunction.registry.MustRegister(llmMetrics{deps.Zone, deps.Admin.LedServers}, limitMetrics{deps.Admin.LedLimits})
+	byFunction.registry.MustRegister(leaderMetrics[[]zoneview.Limit]{deps.Zone, deps.Admin.LedLimits, reportLimits},
+		leaderMetrics[zoneview.ModelServers]{deps.Zone, deps.Admin.LedServers, reportServers})
 	if deps.OperatorMetrics != nil {
 		byFunction.registry.MustRegister(deps.OperatorMetrics)
 	}

@@ -9,28 +9,30 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 )
 
-// limitMetrics collects the state of a zone's concurrency limits. Only the leader reports it.
-type limitMetrics struct {
-	limits func(context.Context) ([]zoneview.Limit, error)
+// leaderMetrics collects metrics from a view that only the zone's leader has, so sums count everything once.
+type leaderMetrics[View any] struct {
+	zone   string
+	view   func(context.Context) (View, error) // it has a timeout
+	report func(out chan<- prometheus.Metric, zone string, v View)
 }
 
-var _ prometheus.Collector = limitMetrics{}
+// Describe announces no metrics, since they depend on the view.
+func (leaderMetrics[View]) Describe(chan<- *prometheus.Desc) {}
 
-// Describe announces no metrics, since they depend on the functions.
-func (limitMetrics) Describe(chan<- *prometheus.Desc) {}
-
-// Collect reports the first maxTracked functions with a limit.
-func (m limitMetrics) Collect(out chan<- prometheus.Metric) {
-	all, err := m.limits(context.Background()) // it has a timeout
-	if err != nil {
-		return // the other metrics are still worth a response
+// Collect ignores errors: the other metrics are still worth a response.
+func (m leaderMetrics[View]) Collect(out chan<- prometheus.Metric) {
+	if v, err := m.view(context.Background()); err == nil {
+		m.report(out, m.zone, v)
 	}
+}
+
+// reportLimits reports the first maxTracked functions with a concurrency limit.
+func reportLimits(out chan<- prometheus.Metric, _ string, all []zoneview.Limit) {
 	for _, l := range all[:min(len(all), maxTracked)] {
 		tenant, function, _ := strings.Cut(l.Function, "/")
 		labels := prometheus.Labels{"zone": l.Zone, "tenant": tenant, "function": function}
 		add := func(name, help string, kind prometheus.ValueType, value float64) {
-			if metric, err := prometheus.NewConstMetric(prometheus.NewDesc(name, help, nil, labels), kind,
-				value); err == nil {
+			if metric, err := prometheus.NewConstMetric(prometheus.NewDesc(name, help, nil, labels), kind, value); err == nil {
 				out <- metric
 			}
 		}

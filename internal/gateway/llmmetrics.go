@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"context"
 	"maps"
 	"slices"
 
@@ -11,26 +10,11 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 )
 
-// llmMetrics collects the state of a zone's model servers. Only the leader reports it, so sums count each server once.
-type llmMetrics struct {
-	zone    string
-	servers func(context.Context) (zoneview.ModelServers, error)
-}
-
-var _ prometheus.Collector = llmMetrics{}
-
-// Describe announces no metrics, since they depend on the servers.
-func (llmMetrics) Describe(chan<- *prometheus.Desc) {}
-
-// Collect has no gauges for the servers of drained and lost nodes: the former may be switched off on purpose, and
-// nothing is known of the latter.
-func (m llmMetrics) Collect(out chan<- prometheus.Metric) {
-	v, err := m.servers(context.Background()) // it has a timeout
-	if err != nil {
-		return // the other metrics are still worth a response
-	}
+// reportServers has no gauges for the model servers of drained and lost nodes: the former may be switched off on
+// purpose, and nothing is known of the latter.
+func reportServers(out chan<- prometheus.Metric, zone string, v zoneview.ModelServers) {
 	emit := func(kind prometheus.ValueType, name, help string, labels prometheus.Labels, value float64) {
-		labels["zone"] = m.zone
+		labels["zone"] = zone
 		desc := prometheus.NewDesc(name, help, nil, labels)
 		if metric, err := prometheus.NewConstMetric(desc, kind, value); err == nil {
 			out <- metric
@@ -78,19 +62,17 @@ func (m llmMetrics) Collect(out chan<- prometheus.Metric) {
 	for _, q := range v.Queues {
 		waiting[q.Model] = q.Waiting
 	}
-	queue := func(model, function string, calls int) {
-		gauge("rubato_llm_model_waiting", "Calls that wait for a server.",
-			prometheus.Labels{"model": model, "function": function}, float64(calls))
-	}
-	rest := 0
+	type series struct{ model, function string }
+	queues := map[series]int{}
 	for i, model := range slices.Sorted(maps.Keys(waiting)) {
+		s := series{other, other}
 		if i < maxTracked {
-			queue(model, api.ModelFunction(model), waiting[model])
-		} else {
-			rest += waiting[model]
+			s = series{model, api.ModelFunction(model)}
 		}
+		queues[s] += waiting[model]
 	}
-	if len(waiting) > maxTracked {
-		queue(other, other, rest)
+	for s, calls := range queues { // the registry sorts them
+		gauge("rubato_llm_model_waiting", "Calls that wait for a server.",
+			prometheus.Labels{"model": s.model, "function": s.function}, float64(calls))
 	}
 }

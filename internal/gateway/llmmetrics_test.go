@@ -29,7 +29,7 @@ func TestMetricsOfModelServers(t *testing.T) {
 	up.Models[0] = zoneview.ModelOnServer{Name: `a"b`, State: zoneview.ModelLoaded, EjectedForMs: 1}
 	up.Usage = []api.ModelUsage{{Tenant: "t", Model: "m", InputTokens: 3, OutputTokens: 4}}
 	m := newFunctionMetrics("z")
-	m.registry.MustRegister(llmMetrics{"z", func(context.Context) (zoneview.ModelServers, error) {
+	servers := func(context.Context) (zoneview.ModelServers, error) {
 		return zoneview.ModelServers{
 			Servers: []zoneview.Server{
 				up, {Node: "down", State: zoneview.ServerDown, Down: "timeout"},
@@ -37,7 +37,8 @@ func TestMetricsOfModelServers(t *testing.T) {
 			},
 			Queues: []zoneview.ModelQueue{{Model: `a"b`, Waiting: 2}, {Model: "unlisted", Waiting: 3}},
 		}, nil
-	}})
+	}
+	m.registry.MustRegister(leaderMetrics[zoneview.ModelServers]{"z", servers, reportServers})
 	w := httptest.NewRecorder()
 	m.handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/", nil))
 	got := w.Body.String()
