@@ -54,6 +54,7 @@ type Zone struct {
 	served    servedCalls      // completed ones, whose senders may ask again
 	counters  zoneview.Counters
 	records   recorder
+	demand    demandMeter
 
 	// expectedKeys has, by idempotency key, the node that listed it before it had to report to this leader.
 	expectedKeys map[string]*node
@@ -178,6 +179,7 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 		z.forecasts.expect(now, ev.Call)
 	case EvHistories:
 		z.forecasts.restoreHistories(ev.Histories)
+		z.demand.restoredIn = z.term.Epoch()
 		z.peers.budget.restore(now, ev.Spending)
 	case EvAcquit:
 		z.fleet.acquitNode(ev.ID)

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
 // Metrics are those of the replica, which listens nowhere in an embedded cluster.
@@ -16,7 +17,8 @@ func (g *Global) Metrics() prometheus.Gatherer { return g.reg }
 
 // SourceMetrics is what a scheduler adds to /v1/metrics.
 func SourceMetrics(statuses func(string) []api.SourceStatus) prometheus.Collector {
-	return tenantMetrics(statuses, maps.All(map[string]*api.Rollout{"t/f": {}}))
+	return tenantMetrics(statuses, maps.All(map[string]*api.Rollout{"t/f": {}}), "z",
+		func() zoned.Stats { return zoned.Stats{} })
 }
 
 // TracerOf returns the tracer that a scheduler gives its gateway, and what sends the last spans.

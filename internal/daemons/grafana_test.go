@@ -3,7 +3,6 @@ package daemons_test
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -55,7 +54,7 @@ var (
 // The board, the alerts and the page about metrics name only what daemons export, and the page names all of it.
 func TestMetricsThatAreNamedExist(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	exported := map[string]map[string][]string{} // metric, label, values
 	labels := map[string]bool{"instance": true}  // Prometheus adds it
@@ -128,6 +127,49 @@ func deployWithS3(ctx context.Context, t *testing.T, url string) {
 	must(t, err)
 }
 
+// scrapedDemand returns the metrics with the wanted nodes, and then those with a call for which no node is left.
+func scrapedDemand(ctx context.Context, t *testing.T, c *client.Client, url string) (text string) {
+	t.Helper()
+	await := func(path, pattern string) {
+		polltest.Until(t, path+" has "+pattern, func() bool {
+			got := scrapeURL(ctx, t, url+path)
+			if !regexp.MustCompile(pattern).MatchString(got) {
+				return false
+			}
+			text += got
+			return true
+		})
+	}
+	await("/metrics", "rubato_zone_wanted_nodes")
+	must(t, c.Drain(ctx, "", "edge-n1", nil))
+	must(t, c.Drain(ctx, "", "edge-n2", nil))
+	polltest.Until(t, "the class is gone", func() bool {
+		return !strings.Contains(scrapeURL(ctx, t, url+"/metrics"), "wanted_nodes")
+	})
+	_, err := c.InvokeAsync(ctx, client.Invocation{Function: "breakable"})
+	must(t, err)
+	await("/metrics", `rubato_zone_async_backlog.* 1\n`)
+	await("/v1/metrics", `rubato_zone_unplaceable_calls\{needs="\d+ MB"`)
+	if strings.Contains(scrapeURL(ctx, t, url+"/metrics"), "unplaceable") {
+		t.Error("tenants' text is served without a token")
+	}
+	return text
+}
+
+func scrapeURL(ctx context.Context, t *testing.T, url string) string {
+	t.Helper()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	must(t, err)
+	resp, err := http.DefaultClient.Do(req)
+	must(t, err)
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		t.Fatalf("%s: %s, %v: %.500s", url, resp.Status, err, b)
+	}
+	return string(b)
+}
+
 // scraped returns all metrics of a scheduler and a coordinator.
 func scraped(ctx context.Context, t *testing.T) string {
 	t.Helper()
@@ -158,22 +200,9 @@ func scraped(ctx context.Context, t *testing.T) string {
 	}
 	text := w.Body.String() + scrapedSources(api.SourceStatus{Zone: "edge", Tenant: "t", Name: "s"})
 	for _, path := range []string{"/metrics", "/v1/metrics"} {
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, cl.GatewayURL("edge")+path, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		b, err := io.ReadAll(resp.Body)
-		resp.Body.Close()
-		if err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatalf("%s: %s, %v: %.500s", path, resp.Status, err, b)
-		}
-		text += string(b)
+		text += scrapeURL(ctx, t, cl.GatewayURL("edge")+path)
 	}
-	return text
+	return text + scrapedDemand(ctx, t, c, cl.GatewayURL("edge"))
 }
 
 // Prometheus can read the alerts, the queries of the board and the examples, and the alerts fire when they should.

@@ -76,6 +76,14 @@ func (z *Zone) collect(m metrics) {
 			"Age at which results of calls with an idempotency key are evicted; 600 unless the cache is full.",
 			f.Results.Age.Seconds())
 	}
+	if f.KnowsBacklog {
+		m.gauge("rubato_zone_async_backlog", "Asynchronous calls that are not finished.", float64(f.Backlog))
+	}
+	if f.Demand != nil {
+		for class, n := range f.Demand.WantedNodes {
+			m.with("class", class).gauge("rubato_zone_wanted_nodes", "Fully used nodes that the demand needs.", n)
+		}
+	}
 	m.failingNodes(z.Daemon.FailingNodes())
 	m.schedules(z.Daemon.Ticker.Stats())
 	m.gauge("rubato_zone_secrets_without_key", "Stored secrets whose key this scheduler lacks.",
@@ -89,19 +97,15 @@ const maxFailingNodes = 100
 func (m metrics) failingNodes(functions map[string]int) {
 	nodes := slices.Sorted(maps.Keys(functions))
 	for _, node := range nodes[:min(len(nodes), maxFailingNodes)] {
-		with := metrics{m.out, maps.Clone(m.labels)}
-		with.labels["node"] = node
-		with.gauge("rubato_zone_node_failing_functions", "Function versions that fail on a node, and succeed on others.",
-			float64(functions[node]))
+		m.with("node", node).gauge("rubato_zone_node_failing_functions",
+			"Function versions that fail on a node, and succeed on others.", float64(functions[node]))
 	}
 }
 
 func (m metrics) schedules(n int, ticks map[string]uint64) {
 	m.gauge("rubato_zone_schedules", "Schedules that this scheduler fires; 0 on a standby.", float64(n))
 	for outcome, n := range ticks { // the registry sorts them
-		with := metrics{m.out, maps.Clone(m.labels)}
-		with.labels["outcome"] = outcome
-		with.counter("rubato_schedule_ticks_total", "Ticks of schedules, by outcome.", n)
+		m.with("outcome", outcome).counter("rubato_schedule_ticks_total", "Ticks of schedules, by outcome.", n)
 	}
 }
 

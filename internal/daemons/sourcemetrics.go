@@ -2,13 +2,13 @@ package daemons
 
 import (
 	"iter"
-	"maps"
 	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/zonesched/zoned"
 )
 
 // sourceStates are those that a zone's leader reports.
@@ -17,16 +17,23 @@ var sourceStates = [...]api.SourceState{
 	api.SourceBackoff, api.SourceBlocked,
 }
 
-// tenantMetrics collects the state of each source and rollout. It names tenants, so it belongs to /v1/metrics, which
-// needs a token.
+// tenantMetrics collects the state of each source and rollout, and the unplaceable calls. Its labels have tenants'
+// text, so it belongs to /v1/metrics, which needs a token.
 func tenantMetrics(
 	statuses func(tenant string) []api.SourceStatus, rollouts iter.Seq2[string, *api.Rollout],
+	zone string, stats func() zoned.Stats,
 ) prometheus.Collector {
 	return scraper(func(out chan<- prometheus.Metric) {
 		for id, r := range rollouts {
 			tenant, function, _ := strings.Cut(id, "/")
 			metrics{out, prometheus.Labels{"tenant": tenant, "function": function}}.flag("rubato_rollout_stalled",
 				"1 if the rollout's wave has lasted an hour beyond its bake time.", r.Stalled(time.Now()))
+		}
+		if d := stats().Demand; d != nil {
+			for needs, n := range d.Unplaceable {
+				metrics{out, prometheus.Labels{"zone": zone}}.with("needs", needs).gauge("rubato_zone_unplaceable_calls",
+					"Attempts of about the last minute that no node could run.", n)
+			}
 		}
 		for _, s := range statuses("") {
 			metrics{out, prometheus.Labels{"zone": s.Zone, "tenant": s.Tenant, "source": s.Name}}.source(&s)
@@ -36,9 +43,7 @@ func tenantMetrics(
 
 func (m metrics) source(s *api.SourceStatus) {
 	for _, state := range sourceStates {
-		with := metrics{m.out, maps.Clone(m.labels)}
-		with.labels["state"] = string(state)
-		with.flag("rubato_source_state", "1 for the state that the source is in.", s.State == state)
+		m.with("state", string(state)).flag("rubato_source_state", "1 for the state that the source is in.", s.State == state)
 	}
 	if s.Lag >= 0 {
 		m.gauge("rubato_source_lag_messages", "Messages that wait or are in progress.", float64(s.Lag))

@@ -71,6 +71,17 @@ func (q *Queue) Paced() (n int) {
 	return min(n, max(q.limit()-q.running, 0))
 }
 
+// Due is like Waiting, but 0 while a fixed Config.MaxRunning holds the calls back, which more nodes would not change.
+func (q *Queue) Due(function string) int {
+	if !q.cfg.Auto && q.running >= q.cfg.MaxRunning {
+		return 0
+	}
+	return q.Waiting(function)
+}
+
+// Scanned reports whether Len includes the calls of earlier leaders.
+func (q *Queue) Scanned() bool { return q.serving && q.scanned }
+
 // head returns the oldest waiting call for which the zone has capacity, or nil. A lane is passed only while its calls
 // wait in the zone, and never under a concurrency limit, which promises the order of arrival.
 func (f *function) head() (oldest *call) {

@@ -74,3 +74,15 @@ func TestNoLanePassesUnderALimit(t *testing.T) {
 	b.acceptCall(&api.Invocation{ID: "urgent", Tenant: "t", Function: "f", Priority: 7})
 	b.wantRan("c0", "c1")
 }
+
+func TestDueOmitsCallsBeyondAFixedLimit(t *testing.T) {
+	if b := newBacklog(t); b.Due("t/f") != 98 {
+		t.Errorf("%d paced calls are due", b.Due("t/f"))
+	}
+	b := newBed(t, 1)
+	b.accept("t/f", names("c", 10)...)
+	b.wait(time.Second)
+	if b.Due("t/f") != 0 || b.Waiting("t/f") != 9 {
+		t.Errorf("%d of %d waiting calls are due", b.Due("t/f"), b.Waiting("t/f"))
+	}
+}

@@ -74,17 +74,22 @@ func (s *scheduler) flushHistories(ctx context.Context) error {
 	return <-reply
 }
 
+// readObject returns at most limit bytes of an object, or nil if there is none.
+func (e *env) readObject(ctx context.Context, key string, limit int64) ([]byte, error) {
+	body, _, err := e.deps.Objects.Get(ctx, key)
+	if errors.Is(err, api.ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	defer func() { _ = body.Close() }()
+	return io.ReadAll(io.LimitReader(body, limit))
+}
+
 func (s *scheduler) loadHistories(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, historiesTimeout)
 	defer cancel()
-	body, _, err := s.deps.Objects.Get(ctx, objectstore.ZoneHistoriesKey(s.cfg.Zone))
-	if errors.Is(err, api.ErrNotFound) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	defer func() { _ = body.Close() }()
-	b, err := io.ReadAll(io.LimitReader(body, maxHistoriesBytes))
+	b, err := s.readObject(ctx, objectstore.ZoneHistoriesKey(s.cfg.Zone), maxHistoriesBytes)
 	if err != nil {
 		return err
 	}
@@ -93,9 +98,9 @@ func (s *scheduler) loadHistories(ctx context.Context) error {
 	if err == nil {
 		err = json.NewDecoder(io.LimitReader(r, maxHistoriesBytes)).Decode(&stored)
 	}
-	if err != nil { // a retry would not help
+	if err != nil && b != nil { // a retry would not help
 		s.deps.Log.Warn("the stored call histories are unreadable: forecasts start from scratch", "err", err)
-		return nil
+		stored = storedHistories{}
 	}
 	s.post(zonesched.Event{Kind: zonesched.EvHistories, Histories: stored.Functions, Spending: stored.Spending})
 	return nil

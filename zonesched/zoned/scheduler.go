@@ -40,7 +40,11 @@ type Stats struct {
 	Waiting breaker.WaitingView
 	Forest  breaker.ForestView
 	// Results says how long the results of calls with an idempotency key are kept.
-	Results callers.Retention
+	Results      callers.Retention
+	Demand       *zonesched.Demand // nil on a standby
+	Backlog      int               // unfinished asynchronous calls, if KnowsBacklog
+	KnowsBacklog bool
+	failing      *map[string]int // see Daemon.FailingNodes
 }
 
 // scheduler feeds the core and executes its actions. It implements session.Loop and catalogcache.Listener.
@@ -55,8 +59,7 @@ type scheduler struct {
 	revision       func() uint64 // see api.ZoneHealth
 	mailbox        *tasks.Mailbox[message]
 	stats          atomic.Pointer[Stats]
-	failing        atomic.Pointer[map[string]int] // see Daemon.FailingNodes
-	drained        atomic.Bool                    // see api.Digest
+	drained        atomic.Bool // see api.Digest
 	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
 	schedulesChanged chan struct{}
 	sourcesChanged   chan struct{}
@@ -195,7 +198,6 @@ func (s *scheduler) stepDown() {
 	s.trial.loaded = false
 	s.trial.unsaved.Store(nil)
 	s.stats.Store(&Stats{}) // the next leader reports the zone's
-	s.failing.Store(nil)
 	s.applySettings()
 }
 
@@ -213,8 +215,9 @@ func (s *scheduler) tick() {
 	s.broadcastDenyList(time.Now())
 	if c := s.view; s.leads() {
 		results := s.sessions.Callers.Core.Retention(time.Now())
-		s.stats.Store(&Stats{c.Counters(), s.load(), c.Usage(), c.WaitingBreaker(), c.ForestBreaker(), results})
-		s.failing.Store(new(c.FailingNodes()))
+		q := s.sessions.Callers.Queue()
+		s.stats.Store(&Stats{c.Counters(), s.load(), c.Usage(), c.WaitingBreaker(), c.ForestBreaker(), results,
+			c.MeasureDemand(time.Now(), q.Due), q.Len(), q.Scanned(), new(c.FailingNodes())})
 	}
 }
 

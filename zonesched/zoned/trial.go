@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -74,19 +73,13 @@ func (q *queries) loadTrial(term context.Context) error {
 	ctx, cancel := context.WithTimeout(term, trialTimeout)
 	defer cancel()
 	var state *switchback.State
-	body, _, err := q.deps.Objects.Get(ctx, objectstore.ZoneTrialKey(q.cfg.Zone))
-	if err == nil {
-		defer func() { _ = body.Close() }()
-		b, err := io.ReadAll(io.LimitReader(body, maxTrialBytes))
-		if err != nil {
-			return err
-		}
-		if json.Unmarshal(b, &state) != nil || state == nil || !state.Valid() { // a retry would not help
-			q.deps.Log.Warn("the stored policy trial is unreadable: its results are lost")
-			state = nil
-		}
-	} else if !errors.Is(err, api.ErrNotFound) {
+	b, err := q.readObject(ctx, objectstore.ZoneTrialKey(q.cfg.Zone), maxTrialBytes)
+	if err != nil {
 		return err
+	}
+	if b != nil && (json.Unmarshal(b, &state) != nil || state == nil || !state.Valid()) { // a retry would not help
+		q.deps.Log.Warn("the stored policy trial is unreadable: its results are lost")
+		state = nil
 	}
 	s := q.sched
 	s.Do(func() {
