@@ -163,7 +163,7 @@ fmt: ## fail on files that gofmt would change
 
 vet: ## go vet with every build tag, so that the tests of the long suites are compiled too
 	$(GO) vet ./...
-	$(GO) vet -tags integration,compat,ablation ./...
+	$(GO) vet -tags integration,compat,ablation,autoscaling ./...
 	$(GO) vet -race $(call needing,race)
 	GOOS=wasip1 GOARCH=wasm $(GO) vet $(call needing,wasip1)
 
@@ -208,6 +208,10 @@ region: build ## 30,000 stub nodes in 15 live zones, with failures (2 minutes; n
 
 region-short: build ## the same with 2,000 nodes in 4 zones
 	$(REGION) --zones 4 --nodes 2000 --heartbeat 1s --functions 50 --rate 100 --for 3s
+
+.PHONY: autoscaling
+autoscaling: ## Prometheus and the rule of Kubernetes' autoscaler size live pools (4 minutes; needs prometheus)
+	$(GO) test -count=1 -v -parallel 4 -tags autoscaling -run '^TestPoolFollowsLoad$$' ./test/layouts
 
 .PHONY: bench-peers
 bench-peers: build ## Rubato beside Ray Serve and Dask (30 minutes; needs root, micromamba and an idle host)
@@ -272,9 +276,9 @@ endif
 # A package that fails prints its seed: SHUFFLE=SEED repeats that order.
 SHUFFLE = on
 ci-full: CI_MAKE = $(MAKE) -o law TEST_FLAGS='-vet=off -shuffle=$(SHUFFLE)'
-ci-full: tools build ## lint, test, integration, cross, the demo and a region, shuffled and with the race detector (55 minutes)
+ci-full: tools build ## lint, test, integration, cross, the demo, a region and autoscaling, shuffled and with the race detector (60 minutes)
 	@.ci/step 'lint, simulations, cross' $(CI_MAKE) -j2 -O lint simulations cross
-	@for target in demo-short region-short test clusters programs; do .ci/step $$target $(CI_MAKE) $$target RACE=-race || exit 1; done
+	@for target in demo-short region-short autoscaling test clusters programs; do .ci/step $$target $(CI_MAKE) $$target RACE=-race || exit 1; done
 
 package: ## .deb, .rpm, .tar.gz, images, chart and SBOM into bin/package/, for example ARCHES=amd64
 	@GO='$(GO)' COMMIT='$(COMMIT)' sh deploy/package/build.sh $(BIN)/package
