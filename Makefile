@@ -278,7 +278,7 @@ SHUFFLE = on
 ci-full: CI_MAKE = $(MAKE) -o law TEST_FLAGS='-vet=off -shuffle=$(SHUFFLE)'
 ci-full: tools build ## lint, test, integration, cross, the demo, a region and autoscaling, shuffled and with the race detector (60 minutes)
 	@.ci/step 'lint, simulations, cross' $(CI_MAKE) -j2 -O lint simulations cross
-	@for target in demo-short region-short autoscaling test clusters programs; do .ci/step $$target $(CI_MAKE) $$target RACE=-race || exit 1; done
+	@for target in demo-short region-short test clusters programs autoscaling; do .ci/step $$target $(CI_MAKE) $$target RACE=-race || exit 1; done
 
 package: ## .deb, .rpm, .tar.gz, images, chart and SBOM into bin/package/, for example ARCHES=amd64
 	@GO='$(GO)' COMMIT='$(COMMIT)' sh deploy/package/build.sh $(BIN)/package

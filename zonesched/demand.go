@@ -148,8 +148,10 @@ func (fl *fleet) sampleDemand(now time.Time, f *function, due int, taken map[*li
 	perWaiting := min(runMs/catchUpMs, 1)
 	accepted := d.running + perWaiting*float64(f.waiting())
 	excess := d.rejected*runMs/ms(demandInterval) + perWaiting*float64(due)
-	onlyHangs := d.hasTimedOut && f.runMs.n == 0
-	if f.stuck.isStuck || onlyHangs { // it would fill any number of nodes, so it counts with its usual run time
+	switch {
+	case d.hasTimedOut && f.runMs.n == 0: // its calls hang, or are long jobs under a new leader: it must only not grow
+		accepted, excess = min(accepted, d.accepted), 0
+	case f.stuck.isStuck: // it would fill any number of nodes, so it counts with its usual run time
 		accepted, excess = min(accepted, f.rate(now)*f.runMs.v/1000), 0
 	}
 	for _, l := range [...]*limit{f.h.limit, fl.accounts.limit(f.spec.Tenant, 0)} {

@@ -140,13 +140,15 @@ func TestDemandOfCallsThatHang(t *testing.T) {
 	b.z.fleet.findStuck(b.now)
 	b.wants("a", 0.1)
 
-	for function, want := range map[string]float64{"f": 4, "deadline": 0.1} { // only f has ever succeeded
+	for function, want := range map[string]float64{"f": 5, "deadline": 4} { // only f has ever succeeded
 		b = newDemandBed(t, 5)
 		b.send(function, 17)
 		b.wants("a", 4.25)
 		b.done("c1", b.z.calls["c1"].run.node.name, func(c *wire.Completion) {
 			c.Outcome, c.Code = api.OutcomeTimeout, api.CodeDeadline
 		})
+		b.wants("a", 4)
+		b.send(function, 4)
 		b.wants("a", want)
 	}
 }
@@ -205,8 +207,8 @@ func TestDemandOfUnplaceableCalls(t *testing.T) {
 	b := newDemandBed(t, 1)
 	b.add("model", func(f *api.Function) { f.Needs.Accelerator = "gpu" })
 	b.send("f", 100)
-	b.z.cfg.MaxWaiting = 1000
-	for range 10 {
+	for i := range 10 {
+		b.z.cfg.MaxWaiting = []int{1, 1000}[i/5] // also while the queue is full
 		b.send("model", 1)
 		d := b.measure(75)
 		if n := d.Unplaceable["accelerator gpu"]; n <= 0 || n > 1 || len(d.Unplaceable) != 1 {

@@ -205,6 +205,7 @@ func (p *pool) resize(nodes int) {
 		must(m.t, os.CopyFS(m.dir+"/c/"+m.name, os.DirFS(m.dir+"/c/pool-main")))
 		m.launch(append([]string{
 			"--name", m.name, "--address", m.address, "--class", "workers", "--memory_mb", strconv.Itoa(poolNodeMB),
+			"--node.node.hand_over", "10s", // a pool's default, which a node with a name does not get
 		}, p.nodeFlags...)...)
 		p.nodes = append(p.nodes, m)
 	}
