@@ -188,7 +188,8 @@ func (f *function) addDemand(now time.Time, all []*classDemand) {
 	}
 }
 
-// addUnplaceable counts the attempts of f that a new node could run. needsOf counts the keys that each tenant has added.
+// addUnplaceable counts the attempts of f that a new node could run. needsOf counts the keys that each tenant has
+// added.
 func (d *Demand) addUnplaceable(now time.Time, f *function, needsOf map[string]int) {
 	if now.Sub(f.demand.unplaceableAt) > unplaceableFor || f.excluded || f.secretError != "" || f.maxRunning() == 0 {
 		return

@@ -8,8 +8,8 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// byHardware predicts 100 ms, and three times as much for the nodes with odd numbers if they are slow. The averages know
-// that only if these have a class of their own.
+// byHardware predicts 100 ms, and three times as much for the nodes with odd numbers if they are slow. The averages
+// know that only if these have a class of their own.
 type byHardware struct {
 	times
 	slow, labeled bool

@@ -101,8 +101,9 @@ func (h *holding) noteStoppedFirst(m *wire.Completion) {
 	}
 }
 
-// assumedLoad is how long c may still load, if its function's load could not be measured. One stopped first call is weak
-// evidence, since any long call looks the same. So until a second one, the time that c's caller has waited counts.
+// assumedLoad is how long c may still load, if its function's load could not be measured. One stopped first call is
+// weak evidence, since any long call looks the same. So until a second one, the time that c's caller has waited
+// counts.
 func (c *call) assumedLoad() time.Duration {
 	switch fc := &c.fn.firstCalls; {
 	case c.affinity != 0 || fc.protectedFor == 0:

@@ -37,8 +37,10 @@ var (
 		"observe layer7 error-limit 3 on-error mark-down inter 30s rise 1", false}
 	// abortOnClose drops the requests of callers who have left. shortQueue also rejects requests early enough for the
 	// others to complete within callerPatience.
-	abortOnClose    = proxy{"haproxy", "abortonclose", "balance leastconn\n  option abortonclose", false}
-	shortQueue      = proxy{"haproxy", "abortonclose, queue timeout 1s", abortOnClose.balance + "\n  timeout queue 1s", false}
+	abortOnClose = proxy{"haproxy", "abortonclose", "balance leastconn\n  option abortonclose", false}
+	shortQueue   = proxy{
+		"haproxy", "abortonclose, queue timeout 1s", abortOnClose.balance + "\n  timeout queue 1s", false,
+	}
 	nginxHash       = proxy{"nginx", "hash", "hash $http_x_customer consistent;", false}
 	boundedHashText = "balance hdr(" + standin.CustomerHeader + ")\n  hash-type consistent sdbm avalanche\n" +
 		"  hash-balance-factor %d"

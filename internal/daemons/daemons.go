@@ -137,8 +137,9 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	gw, err := gateway.New(cfg.Gateway, gateway.Deps{
 		Zone: cfg.Zone.Zone, Invoker: z.Daemon.Sessions, Catalog: z.Daemon.Catalog, Admin: z.Daemon.Admin,
 		Objects: stored, Results: z.conn.results, Log: log, Registry: z.reg,
-		OperatorMetrics: tenantMetrics(z.Daemon.Sources.Statuses, z.Daemon.Catalog.EachRollout, cfg.Zone.Zone, z.Daemon.Stats),
-		Linked:          z.conn.linked(&cfg), CheckSpace: z.conn.checkSpace,
+		OperatorMetrics: tenantMetrics(z.Daemon.Sources.Statuses, z.Daemon.Catalog.EachRollout,
+			cfg.Zone.Zone, z.Daemon.Stats),
+		Linked: z.conn.linked(&cfg), CheckSpace: z.conn.checkSpace,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(), Access: resources, HubKey: z.Daemon.HubKey.Sealing,
 		FindCall: z.Daemon.FindCall, Copying: z.Daemon.Catalog.Copying, Place: cfg.place(),
 	})

@@ -74,8 +74,10 @@ func TestIntegrationOtherViewsKnowModels(t *testing.T) {
 	t.Parallel()
 	got := visit(t, cluster(map[string]string{
 		"/zones": `{"zones":[{"Name":"edge","State":"live"}]}`, "/zone?zone=edge": `{"zone":"edge","load":{"Slots":8}}`,
-		"/nodes?zone=edge&sandboxes=0": `[{"name":"gpu","zone":"edge","state":"live","live":true,"server":{"down":"timeout"}}]`,
-		"/functions?all=1":             `[{"name":"llama3-2-0a1b","tenant":"default","runtime":"model","model":"Llama3.2:latest"}]`,
+		"/nodes?zone=edge&sandboxes=0": `[{"name":"gpu","zone":"edge","state":"live","live":true,` +
+			`"server":{"down":"timeout"}}]`,
+		"/functions?all=1": `[{"name":"llama3-2-0a1b","tenant":"default","runtime":"model",` +
+			`"model":"Llama3.2:latest"}]`,
 	}, nil), "nodes", `
 		const view = document.getElementById("view");
 		await until(() => view.innerText.includes("down model server"));
