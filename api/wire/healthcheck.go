@@ -32,6 +32,17 @@ type HealthCheck struct {
 	Ephemeral bool `msgpack:"ep,omitempty" json:"ephemeral,omitempty"`
 	// Credentials are nil unless the daemon is a part of "rubato site".
 	Credentials *api.Credentials `msgpack:"cr,omitempty" json:"credentials,omitempty"`
+	// DiskFailed: the disk with the daemon's state hangs, is read-only, or has I/O errors.
+	DiskFailed bool `msgpack:"df,omitempty" json:"-"`
+}
+
+// MarkDiskFailed sets DiskFailed, and adds its remark.
+func (c *HealthCheck) MarkDiskFailed() {
+	c.DiskFailed = true
+	c.Remarks = append([]Remark{{
+		Urgent: true, Problem: "its disk hangs, is read-only, or fails writes",
+		Fix: "Check the machine's kernel log, and repair or replace the disk.",
+	}}, c.Remarks...)
 }
 
 // Remark is a problem that a daemon has found on its machine or in its configuration.

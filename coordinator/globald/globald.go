@@ -30,6 +30,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
+	"github.com/rubato-faas/rubato/internal/base/durable"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
@@ -151,6 +152,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	d.purger, d.catalog.checkSilent = &purger{self: self}, d.planning.checkSilent
 	d.peers = &peers{
 		self: self, names: slices.Sorted(maps.Keys(cfg.Raft.Peers)), announcer: d.announcer, healthCheck: d.healthCheck,
+		diskFails: func() bool { return durable.DiskFails(cfg.Raft.Dir, healthCheckTimeout/2) },
 	}
 	d.catalog.quota.namesPerFunction = cfg.NamesPerFunction
 	deps.Raft.Log, deps.Raft.CheckReaders = deps.Log, d.peers.checkReaders
@@ -197,6 +199,7 @@ func (d *Daemon) loop(ctx context.Context) {
 		case <-tick.C:
 			d.announcer.announce()
 			d.handOver()
+			d.stepAsideIfStalled()
 			d.sweeper.startIfDue()
 			d.inspector.startIfDue()
 			d.catalog.audit.checkIfDue()
@@ -264,6 +267,9 @@ func (d *Daemon) healthCheck() *wire.HealthCheck {
 		var used catalog.Usage
 		_ = d.self.raft.ReadStale(func(c *catalog.Catalog) { used = c.Usage("") }) // catalogChanged logs the error
 		c.Remarks = slices.Concat(d.inspector.remarks(), capacityRemarks(used), c.Remarks)
+	}
+	if d.self.raft.Stalled() {
+		c.MarkDiskFailed()
 	}
 	c.LogVersion, c.LimitsNames = catalog.LogVersion, d.cfg.NamesPerFunction > 0
 	d.self.checkHubKey(&c)

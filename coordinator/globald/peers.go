@@ -27,6 +27,7 @@ type peers struct {
 	names       []string // of all replicas, sorted
 	announcer   *announcer
 	healthCheck func() *wire.HealthCheck // of this replica
+	diskFails   func() bool              // probes this replica's disk
 }
 
 // healthCheckTimeout limits the wait for the other replicas.
@@ -67,6 +68,8 @@ func (p *peers) onRequest(a *wire.Announce, replyTo string) {
 	case a.Ask != p.self.id:
 	case a.Profile != nil:
 		p.self.post(func() { p.ownProfile(a.Profile, replyTo) }) // no task begins after the loop has exited
+	case a.ProbeDisk:
+		p.self.conn.Send(replyTo, &wire.HealthCheck{DiskFailed: p.diskFails()})
 	default:
 		p.self.conn.Send(replyTo, p.healthCheck())
 	}

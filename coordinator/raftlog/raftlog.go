@@ -60,6 +60,7 @@ type Log struct {
 	raft    *raft.Raft
 	fsm     *fsm
 	store   *raftboltdb.BoltStore
+	writes  watchedStore
 	streams transport
 
 	slots chan struct{}
@@ -144,12 +145,13 @@ func (l *Log) open(listener net.Listener) (err error) {
 		}
 		undo = append(undo, func() { _ = listener.Close() })
 	}
-	l.streams = newTransport(newStreamLayer(listener, l.cfg.Peers[l.cfg.ID], l.cfg.TLS), logger)
+	l.streams = newTransport(watchedStreams{newStreamLayer(listener, l.cfg.Peers[l.cfg.ID], l.cfg.TLS), &l.writes}, logger)
 	undo = append(undo, func() { _ = l.streams.Close() })
 
 	conf, stable := l.raftConfig(), &voteStore{StableStore: termStore{l.store, l.stop, l.log}}
 	conf.Logger = logger
-	l.raft, err = raft.NewRaft(conf, l.fsm, l.store, stable, snaps, l.streams)
+	l.writes = watchedStore{LogStore: l.store, completed: l.signalWatch}
+	l.raft, err = raft.NewRaft(conf, l.fsm, &l.writes, stable, snaps, l.streams)
 	return err
 }
 
@@ -323,6 +325,9 @@ func (l *Log) ReadStale(fn func(*catalog.Catalog)) error { return l.fsm.read(fn)
 
 // Leader returns who leads, as far as this replica knows, and whether it is this one. id is empty if nobody leads.
 func (l *Log) Leader() (id string, mine bool) {
+	if l.writes.steppedAside() {
+		return "", false
+	}
 	_, leader := l.raft.LeaderWithID()
 	return string(leader), l.raft.State() == raft.Leader && string(leader) == l.cfg.ID
 }

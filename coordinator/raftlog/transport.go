@@ -47,7 +47,7 @@ func (t transport) Close() error {
 	return err
 }
 
-func newTransport(streams *streamLayer, log hclog.Logger) transport {
+func newTransport(streams raft.StreamLayer, log hclog.Logger) transport {
 	return transport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: streams, MaxPool: 3, Timeout: rpcTimeout, Logger: log,
 	})}

@@ -1,0 +1,27 @@
+package globald
+
+import "slices"
+
+// stepAsideIfStalled gives up leadership if this replica's disk hangs, and the others can form a majority without it.
+// They probe their disks first, since an election would only add to a stall of shared storage. A replica that does not
+// reply counts as able, because the hung disk may also have stopped this machine's NATS server.
+func (d *Daemon) stepAsideIfStalled() {
+	if !d.Leads() || !d.self.raft.Stalled() {
+		return
+	}
+	request, err := d.announcer.next()
+	if err != nil || !d.self.leads { // it hung right after its election, and must not announce an outdated catalog
+		d.self.raft.StepAside()
+		return
+	}
+	request.ProbeDisk = true
+	d.self.tasks.Go(func() {
+		able := slices.DeleteFunc(d.peers.healthChecks(request), func(r Replica) bool {
+			return r.Name == d.self.id || r.HealthCheck != nil && r.HealthCheck.DiskFailed
+		})
+		if len(able) > len(d.peers.names)/2 {
+			d.deps.Log.Error("the disk hangs: another coordinator takes over", "replica", d.self.id)
+			d.self.raft.StepAside()
+		}
+	})
+}
