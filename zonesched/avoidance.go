@@ -24,6 +24,12 @@ func (c *call) skipsNodes() bool {
 
 // skips reports whether n is no candidate for c.
 func (c *call) skips(n *node) bool {
+	if c.fn.avoidsDisk(n) && c.fn.home() != n {
+		s := n.sandbox(c.fn.h)
+		if s == nil || s.idle == 0 {
+			return true
+		}
+	}
 	return c.skipsNodes() && (c.fn.isAvoiding(n) || slices.Contains(c.failedOn, n.name))
 }
 

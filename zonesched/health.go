@@ -13,6 +13,7 @@ type health struct {
 	silent      bool // it has not reported under this leader's epoch yet
 	suspect     bool // its reports are overdue, see silence.go
 	leaving     bool // it will drain soon, see leaving.go
+	diskFailed  bool // it can serve only from its warm sandboxes
 	draining    bool
 	unreachable bool // it is not subscribed; it gets no calls until its next report
 	quarantined bool
@@ -29,6 +30,14 @@ func (h *health) usable(now time.Time) bool {
 
 // serves reports whether the node gets calls, now or later.
 func (h *health) serves() bool { return h.live && !h.draining && !h.unreachable }
+
+// avoidsDisk reports whether f must not start on n, because n's disk has failed and another node can run f. That node
+// may be busy: a wait is better than a start that fails or hangs.
+func (f *function) avoidsDisk(n *node) bool {
+	return n.health.diskFailed && f.anyServer(func(o *node) bool {
+		return !o.health.diskFailed && !o.health.suspect && o.spec.memMB >= f.leastMB() && !f.isAvoiding(o)
+	})
+}
 
 // pause stops the use of the node for a moment. It does not shorten a quarantine.
 func (h *health) pause(now time.Time) {

@@ -90,7 +90,8 @@ func (f *function) mustSpare(now time.Time, victims []*holding) bool {
 // canStartElsewhere reports whether a node that is not leaving can begin a cold start for c now.
 func (c *call) canStartElsewhere(now time.Time) bool {
 	return c.fn.anyServer(func(n *node) bool {
-		isEligible := !n.health.leaving && n.health.usable(now) && !c.skips(n) && !c.leavesHeadroom(n)
+		takesStarts := !n.health.leaving && !n.health.diskFailed
+		isEligible := takesStarts && n.health.usable(now) && !c.skips(n) && !c.leavesHeadroom(n)
 		return isEligible && n.fitsSandbox(c.fn) && n.slotFor(c.fn, true) && !n.needsDownload(now, c.fn, n.sandbox(c.fn.h))
 	})
 }

@@ -208,7 +208,8 @@ func (n *node) mayPrewarm(f *function) bool {
 	if n.spec.server != nil { // it may have a single slot
 		return true
 	}
-	if n.health.leaving || n.fleet.totals.warming >= warmStep && float64(n.load.prewarms) >= n.cpu.units {
+	isSaturated := n.fleet.totals.warming >= warmStep && float64(n.load.prewarms) >= n.cpu.units
+	if n.health.leaving || isSaturated || f.avoidsDisk(n) {
 		return false
 	}
 	if t := &n.profile.totals; f.staged {
@@ -232,7 +233,7 @@ func anyAtMinWarm(out []*holding) bool {
 
 // prewarmFor starts a sandbox of f on n for a decision. It does nothing if n is nil, or in the pause after a failure.
 func (z *Zone) prewarmFor(now time.Time, f *function, n *node, out []Action) []Action {
-	if n == nil || n.health.leaving || now.Before(f.warmAt) || f.home() != nil || f.isAvoiding(n) {
+	if n == nil || n.health.leaving || now.Before(f.warmAt) || f.home() != nil || f.isAvoiding(n) || f.avoidsDisk(n) {
 		return out
 	}
 	if n.needsDownload(now, f, n.sandbox(f.h)) {

@@ -161,6 +161,7 @@ func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
 	fl.setLabels(n, &hb.Labels, hb.Restrictions)
 	n.health.live, n.health.draining, n.health.unreachable = true, hb.Draining, false
 	n.health.leaving = n.health.leaving && !hb.Draining && now.Before(n.handover.expires)
+	n.health.diskFailed = hb.HealthCheck != nil && hb.HealthCheck.DiskFailed
 	n.contact.lastSeen, n.seq.boot, n.s3Stores = now, hb.Boot, hb.S3Stores
 	spec := specOf(hb)
 	if spec.className != "" {

@@ -265,6 +265,8 @@ type NodeConfig struct {
 	Hook func(noded.Deps) noded.Deps `koanf:"-"`
 	// Ephemeral means that a failed node is replaced, not repaired.
 	Ephemeral bool `koanf:"ephemeral" doc:"the node is one of a pool, so its loss is no problem for rubato doctor"`
+	// NoDiskProbe spares flash cards the wear.
+	NoDiskProbe bool `koanf:"no_disk_probe" doc:"do not test the disk by writes (default on a site's only server)"`
 	// Attach makes the node stand for a model server. It then runs no functions, and needs no privileges.
 	Attach attached.Config `koanf:"attach"`
 	// CompileWorkers is how many threads compile one WASM module.

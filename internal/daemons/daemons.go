@@ -340,6 +340,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
 	n.conn.health.Credentials = cfg.Store.Credentials
 	n.conn.health.Ephemeral = cfg.Ephemeral
+	n.conn.health.ProbeDisk = !cfg.NoDiskProbe && !cfg.Attach.Enabled()
 	deps := noded.Deps{
 		Bus: n.conn.messages(cfg.Near), Store: n.conn.objects, Results: n.conn.results, Log: log,
 		HealthCheck: n.conn.health.Result, Output: os.Stderr,

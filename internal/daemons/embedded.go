@@ -183,6 +183,7 @@ func (c *Cluster) start(ctx context.Context, o Options) error {
 			}
 		}
 		base := o.Node
+		base.NoDiskProbe = true
 		base.Site, base.Node.Zone = o.Site, z.Name
 		base.NATS.InProcess, base.Near, base.HTTP.Listen = c.Servers.NATS, hub, ""
 		for _, cfg := range o.nodes(base, zi == 0) {

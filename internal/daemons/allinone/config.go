@@ -239,6 +239,7 @@ func (c *Config) Derive(file string) error {
 	n.HTTP.Listen, n.HTTP.TLS = at(c.Listen, c.Ports.NodeHTTP), serverTLS
 	n.Node.Zone, n.Node.Name, n.Node.Dir = c.Zone, c.Name, filepath.Join(c.Dir, "node")
 	n.Site, n.Servers, n.Ephemeral = c.Site, closed, pooled
+	n.NoDiskProbe = c.Serves() && len(c.Servers) == 1
 	n.Node.HandOver = c.freeHandOver()
 	n.Store.Wait, n.Store.NoRepair = true, true
 	n.Node.Node.Slots, n.Node.Node.MemoryMB, n.Node.Node.ByUse = c.Slots, c.MemoryMB, c.ByUse

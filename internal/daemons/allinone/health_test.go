@@ -82,3 +82,23 @@ func TestPoolsOfNodesAndGateways(t *testing.T) {
 		await("/metrics", metric)
 	}
 }
+
+func TestOnlySingleServersOmitTheDiskProbe(t *testing.T) {
+	for _, c := range []struct {
+		servers int
+		values  map[string]any
+		omits   bool
+	}{
+		{servers: 1, omits: true},
+		{servers: 1, values: map[string]any{"node.no_disk_probe": false}},
+		{servers: 3},
+	} {
+		dir := t.TempDir()
+		create(t, dir, three()[:c.servers])
+		cfg, err := load(filepath.Join(dir, "a", "site.yaml"), c.values)
+		must(t, err)
+		if cfg.Node.NoDiskProbe != c.omits {
+			t.Errorf("%+v: no_disk_probe is %v", c, cfg.Node.NoDiskProbe)
+		}
+	}
+}

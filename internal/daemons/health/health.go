@@ -17,6 +17,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/durable"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
@@ -28,17 +29,23 @@ type Checker struct {
 	Static []wire.Remark
 	// Ephemeral is as in wire.HealthCheck. Set it before Run.
 	Ephemeral bool
+	// ProbeDisk makes each check write to the disk. Set it before Run.
+	ProbeDisk bool
 	// Credentials, if set before Run, returns those of wire.HealthCheck.
 	Credentials func() *api.Credentials
 
-	version string
-	dir     string   // on the disk with the daemon's state
-	certs   []string // PEM files
-	found   atomic.Pointer[[]wire.Remark]
+	version    string
+	dir        string   // on the disk with the daemon's state
+	certs      []string // PEM files
+	found      atomic.Pointer[[]wire.Remark]
+	diskFailed atomic.Bool
 }
 
 // interval is the time between two health checks.
 const interval = 15 * time.Second
+
+// probeTimeout is long, since a sync on a healthy disk can wait for seconds behind the extraction of a large image.
+const probeTimeout = 10 * time.Second
 
 // New returns a checker for the disk of dir and the certificates in files.
 func New(dir string, files ...ops.TLSFiles) *Checker {
@@ -56,6 +63,7 @@ func New(dir string, files ...ops.TLSFiles) *Checker {
 // Run checks periodically until ctx is done. more returns further remarks.
 func (c *Checker) Run(ctx context.Context, more func(context.Context) []wire.Remark) {
 	for range tasks.Poll(ctx, interval) {
+		c.diskFailed.Store(c.ProbeDisk && durable.DiskFails(c.dir, probeTimeout))
 		found := append(c.check(time.Now()), more(ctx)...)
 		c.found.Store(&found)
 	}
@@ -66,6 +74,9 @@ func (c *Checker) Result() *wire.HealthCheck {
 	result := &wire.HealthCheck{Version: c.version, UnixMs: time.Now().UnixMilli(), Ephemeral: c.Ephemeral}
 	if found := c.found.Load(); found != nil {
 		result.Remarks = slices.Clone(*found) // the receiver may be in this process
+	}
+	if c.diskFailed.Load() {
+		result.MarkDiskFailed()
 	}
 	if c.Credentials != nil {
 		result.Credentials = c.Credentials()
