@@ -104,7 +104,8 @@ func TestHindsightOnTheSameNode(t *testing.T) {
 	b.after(time.Second)
 	b.done("j", "a", func(m *wire.Completion) { m.Start, m.RunMs = api.SandboxPrepared, 1000 })
 	if d, _ := b.view().Decision("j"); d.Hindsight.Node != "a" || d.Hindsight.Sandbox != api.SandboxPrepared.String() ||
-		d.Hindsight.Basis != record.HindsightPredicted || d.Hindsight.RegretMs < 10 || d.Hindsight.RegretMs > 2000 {
+		d.Hindsight.Basis != record.HindsightPredicted || d.Hindsight.RegretMs < 10 || d.Hindsight.RegretMs > 2000 ||
+		math.Abs(d.Hindsight.SavedMs+d.Hindsight.RegretMs) > 2 {
 		t.Errorf("%+v", d.Hindsight)
 	}
 	b.done("first2", "a")
@@ -206,7 +207,7 @@ func TestHindsightOfCallsThatWereCutOff(t *testing.T) {
 			math.Abs(h.CameMs-h.AlternativeMs-h.RegretMs) > 1e-9 {
 			t.Errorf("runs %t: %+v", runs, h)
 		}
-		if w := d.Explain(); !strings.Contains(w, "was aborted after") || !strings.Contains(w, "lost at least") {
+		if w := d.Explain(); !strings.Contains(w, "was aborted after") || strings.Contains(w, "decision lost") == runs {
 			t.Errorf("runs %t, in words: %s", runs, w)
 		}
 	}

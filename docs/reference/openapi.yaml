@@ -4266,7 +4266,12 @@ components:
         low_ms: {type: number, description: Bound of the 80% prediction interval.}
         high_ms: {type: number, description: Bound of the 80% prediction interval.}
         basis: {type: string, enum: [measured, predicted]}
-        regret_ms: {type: number, description: Actual minus alternative time. Negative if the choice was better.}
+        regret_ms: {type: number, description: Actual minus alternative time. It includes all prediction errors.}
+        saved_ms:
+          type: number
+          description: >-
+            What the decision saved (negative: lost), by the actual wait and the predicted execution
+            times. Absent if that is unknown, or if `regret_ms` contradicts it.
     Freed:
       description: The slot that a waiting call got, and why it came first.
       type: object

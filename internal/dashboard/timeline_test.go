@@ -35,7 +35,9 @@ func (z *zone) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			{Node: "n2", ExpectedMs: 120, LowMs: 90, HighMs: 150, Sandbox: "warm"},
 		},
 		Ended: true, TotalMs: 115, Start: "warm", Timing: wire.Timing{DelayMs: 15, RunMs: 100, Node: "n2"},
-		Hindsight: record.Hindsight{CameMs: 115, Node: "n1", AlternativeMs: 400, Basis: "predicted", RegretMs: -285},
+		Hindsight: record.Hindsight{
+			CameMs: 115, Node: "n1", AlternativeMs: 400, Basis: "predicted", RegretMs: -285, SavedMs: 280,
+		},
 	}
 	d.Candidates[1].StartMs = 20
 	var v any
@@ -111,7 +113,7 @@ func TestIntegrationTimelineShowsWhyACallWaited(t *testing.T) {
 	want := `#call?id=waited&zone=edge
 0
 It skipped n1 (free, but predicted 400 ms) and waited 15 ms for n2 (predicted 120 ms). It took 115 ms.
-The decision saved 285 ms.
+The decision saved 280 ms, assuming the predicted run times.
 Resume`
 	if got != want {
 		t.Errorf("the page says\n%s\nwant\n%s", got, want)

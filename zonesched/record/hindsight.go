@@ -2,6 +2,7 @@ package record
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -82,8 +83,11 @@ type Hindsight struct {
 	LowMs         float64 `json:"low_ms,omitempty"`
 	HighMs        float64 `json:"high_ms,omitempty"`
 	Basis         string  `json:"basis,omitempty"`
-	// RegretMs is how much longer the call took than its best alternative; below 0 the choice was the better one.
+	// RegretMs is how much longer the call took than its best alternative, including all prediction errors.
 	RegretMs float64 `json:"regret_ms"`
+	// SavedMs is what the decision saved (below 0: lost), by the actual wait and the predicted execution times. It is 0
+	// if that is unknown, or if RegretMs contradicts it.
+	SavedMs float64 `json:"saved_ms,omitempty"`
 }
 
 // Ended says how a call ended: its node (-1: none here), the state of its sandbox when it started, its input in
@@ -100,6 +104,7 @@ type Ended struct {
 func (d *Decision) LookBack(now time.Time, seen *History, e Ended) {
 	h := &d.Hindsight
 	*h = Hindsight{CameMs: ms(now.Sub(d.At))}
+	otherMs := math.Inf(1) // the best alternative by predictions alone
 	for i := range d.Candidates {
 		k := &d.Candidates[i]
 		k.HindsightMs, k.Hindsight = k.ExpectedMs, HindsightPredicted
@@ -119,7 +124,11 @@ func (d *Decision) LookBack(now time.Time, seen *History, e Ended) {
 			continue // a guess is no alternative
 		}
 		taken := k.node == e.Node && (i == d.Best || !k.Free && k.sandbox == e.Sandbox)
-		if !taken && k.Node != d.Hedge.From && (h.Node == "" || k.HindsightMs < h.AlternativeMs) {
+		if taken || k.Node == d.Hedge.From {
+			continue
+		}
+		otherMs = min(otherMs, k.ExpectedMs+d.startErrorMs(k, e))
+		if h.Node == "" || k.HindsightMs < h.AlternativeMs {
 			h.Node, h.Sandbox, h.AlternativeMs, h.Basis, h.LowMs, h.HighMs = k.Node, k.Sandbox, k.HindsightMs,
 				k.Hindsight, low, high
 		}
@@ -127,6 +136,34 @@ func (d *Decision) LookBack(now time.Time, seen *History, e Ended) {
 	if h.Node != "" {
 		h.RegretMs = h.CameMs - h.AlternativeMs
 	}
+	if takenMs, ok := d.takenMs(e); ok && (takenMs-otherMs)*h.RegretMs > 0 {
+		h.SavedMs = otherMs - takenMs
+	}
+}
+
+// startErrorMs estimates how much later than predicted the call would have started on k. The calls ahead of it there
+// are taken to be mispredicted like those that it has waited for.
+func (d *Decision) startErrorMs(k *Candidate, e Ended) float64 {
+	best := d.at(d.Best)
+	if k.Free || best == nil || d.Forward.Zone != "" {
+		return 0
+	}
+	return e.WaitedMs - min(best.StartMs, k.StartMs)
+}
+
+// takenMs is the call's time if its execution had taken as long as predicted; false without such a prediction.
+func (d *Decision) takenMs(e Ended) (float64, bool) {
+	if f := d.Forward; f.Zone != "" && !f.Back {
+		return ms(f.At.Sub(d.At)) + f.ExpectedMs, true
+	}
+	for i := range d.Candidates {
+		k := &d.Candidates[(max(d.Best, 0)+i)%len(d.Candidates)] // the chosen one first: a node can have several
+		sameStart := (k.sandbox == api.SandboxWarm) == (e.Sandbox == api.SandboxWarm)
+		if k.node == e.Node && sameStart && d.Hedge.Node == "" {
+			return e.WaitedMs + k.LinkMs + k.ExecMs, k.Estimate != api.SourceNone.String()
+		}
+	}
+	return e.WaitedMs, e.Node < 0
 }
 
 // LookBackCut does the same for a call that was cut off without a result. node is where it ran since dispatched; -1
@@ -138,6 +175,7 @@ func (d *Decision) LookBackCut(now time.Time, seen *History, node int32, dispatc
 	d.LookBack(now, seen, Ended{Node: node, Sandbox: d.SandboxOn(node), Input: input,
 		WaitedMs: ms(dispatched.Sub(d.At))})
 	d.Hindsight.Cut = true
+	d.Hindsight.SavedMs = min(d.Hindsight.SavedMs, 0) // without a result, nothing was saved
 }
 
 // SandboxOn is the state in which the call expected its sandbox on a node.
@@ -181,17 +219,16 @@ func (d *Decision) explainHindsight(t *text) {
 	if h.Basis == HindsightMeasured {
 		basis = "recently measured there in the same state"
 	}
-	verdict := fmt.Sprintf(" The decision saved %.1f ms.", -h.RegretMs)
+	t.say("%s %.1f ms. The best alternative, %s (%s), was estimated at %.1f ms (%s).",
+		took, h.CameMs, h.Node, sandboxText(h.Sandbox, d.Model != ""), h.AlternativeMs, basis)
 	switch {
-	case h.RegretMs > 0 && h.Cut:
-		verdict = fmt.Sprintf(" The decision lost at least %.1f ms.", h.RegretMs)
-	case h.RegretMs > 0:
-		verdict = fmt.Sprintf(" The decision lost %.1f ms.", h.RegretMs)
-	case h.Cut:
-		verdict = ""
+	case h.SavedMs > 0:
+		t.say("The decision saved %.1f ms, assuming the predicted run times.", h.SavedMs)
+	case h.SavedMs < 0:
+		t.say("The decision lost %.1f ms, assuming the predicted run times.", -h.SavedMs)
+	default:
+		t.say("The difference may be a prediction error, so it is not attributed to the decision.")
 	}
-	t.say("%s %.1f ms. The best alternative, %s (%s), would have taken %.1f ms (%s).%s",
-		took, h.CameMs, h.Node, sandboxText(h.Sandbox, d.Model != ""), h.AlternativeMs, basis, verdict)
 }
 
 func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

@@ -204,15 +204,16 @@ function showCandidates(d) {
   ];
 }
 
-/** What the best alternative would have taken. */
+/** The best alternative, and what the decision saved or lost against it. */
 function hindsight(d) {
   const h = d.hindsight;
   if (!d.ended || d.code || !h?.node) return [];
-  const gain = -h.regret_ms;
+  const gain = h.saved_ms;
   const same = h.node === d.timing.node ? `${h.node} with a different start` : h.node;
-  return [el("p", {}, `The best alternative, ${same}, would have taken ${ms(h.alternative_ms)} (${h.basis}). `,
-    el("strong", {class: gain >= 0 ? "call-won" : "call-lost"},
-      `The decision ${gain >= 0 ? "saved" : "lost"} ${h.cut ? "at least " : ""}${ms(Math.abs(gain))}.`))];
+  return [el("p", {}, `The best alternative, ${same}, was estimated at ${ms(h.alternative_ms)} (${h.basis}). `,
+    gain ? el("strong", {class: gain > 0 ? "call-won" : "call-lost"},
+      `The decision ${gain > 0 ? "saved" : "lost"} ${ms(Math.abs(gain))}, assuming the predicted run times.`) :
+      "The difference may be a prediction error, so it is not attributed to the decision.")];
 }
 
 /** A part of a bar from one time to another. */
