@@ -533,3 +533,19 @@ func TestIntegrationHealthListsFailingFunctions(t *testing.T) {
 		t.Errorf("Health says\n%s\nwant\n%s", got, want)
 	}
 }
+
+func TestIntegrationRoutesFitALaptopScreen(t *testing.T) {
+	t.Parallel()
+	f := `{"name":"f","tenant":"acme","version":1,"runtime":"process"}`
+	page := open(t, cluster(map[string]string{
+		"/functions?all=1": "[" + f + "]", "/functions/f": f,
+		"/functions/f/routes": fmt.Sprintf(`{"routes":[{"route":"GET %s","calls":9,"run_ms":20,"key_miss_ms":800}]}`,
+			strings.Repeat("/customers", 20)),
+	}, nil), "function?name=acme/f")
+	page.SetViewport(1366, 768, "light")
+	got, err := page.Run(`const box = await until(() => document.querySelector(".scroll[aria-label=Routes]"));
+		return String(box.scrollWidth - box.clientWidth);`)
+	if err != nil || got != "0" {
+		t.Errorf("%s pixels are cut off: %v", got, err)
+	}
+}

@@ -76,7 +76,7 @@ func TestIntegrationOverviewShowsWhatVisitorsGet(t *testing.T) {
 	visit("broken", 6, "evil")
 	see := w.open(t, "overview")
 	health := see("status classes, and the function with the most errors first", `
-		await until(() => /4xx: 20/.test(text()) && /broken has errors/.test(text()));
+		await until(() => /4xx: 20\s+other errors.*: 15/.test(text()) && /broken has errors/.test(text()));
 		return text().match(/\w+(?= has errors in)/g).join();`)
 	if health != "canary,broken" {
 		t.Errorf("Health lists %q", health)

@@ -97,8 +97,10 @@ const currentRate = a => a.minutes.at(justBegun(a) ? -2 : -1)?.per_second ?? 0;
 /** Counts the functions' HTTP responses: a 404 is no failed call, but visitors see an error. @param {Stats} s */
 function statusClasses(s) {
   const counts = [s.http_2xx, s.http_3xx, s.http_4xx, s.http_5xx], tones = ["good", "", "warn", "bad"];
+  const others = errors(s) - (s.http_5xx ?? 0); // the classes lack the responses that the gateway makes itself
   return counts.some(Boolean) && el("p", {}, "HTTP responses ",
-    counts.map((n, i) => n ? [badge(`${i + 2}xx: ${n}`, tones[i]), " "] : null));
+    counts.map((n, i) => n ? [badge(`${i + 2}xx: ${n}`, tones[i]), " "] : null),
+    others > 0 && badge(`other errors (such as 502 or 504): ${others}`, "bad"));
 }
 
 /**

@@ -89,10 +89,9 @@ function one(root, id, minutes, stops) {
       return [...common, prediction,
         el("p", {class: "notice info"}, `Details and test calls require a token of tenant ${f.tenant}.`)];
     }
-    return [...common, el("div", {class: "cards halves"},
+    return [...common, part("Routes", later, () => routes(path, headers)), el("div", {class: "cards halves"},
       requestForm(f, headers, close.signal),
       part("Zones", later, () => functionZones(path, headers)),
-      part("Routes", later, () => routes(path, headers)),
       part("Schedules", later, () => schedules(name, headers)),
       part("Sources", later, () => sourcesOf(name, headers)),
       part("Resource usage", later, () => use(path, headers, f.memory_mb)),

@@ -163,7 +163,7 @@ const columns = [
   {name: "Node", value: node => node.name, show: node => el("a", {href: nodeLink(node)}, node.name)},
   {name: "Zone", value: node => node.zone},
   {name: "State", value: stateOf, show: state},
-  {name: "Calls", value: node => node.running, num: true, title: "Running calls"},
+  {name: "Running", value: node => node.running, num: true, title: "Running calls"},
   {name: "Slots in use", value: node => taken(node) / (node.slots || 1), num: true, title: partOfSlot, show: node =>
     [`${few(taken(node))} of ${node.slots}`, meter(taken(node), node.slots)]},
   {name: "Host CPU", value: cpu, num: true, title: hostCPU, show: node =>

@@ -26,7 +26,7 @@ export async function routes(path, headers) {
       el("thead", {}, el("tr", {}, el("th", {scope: "col"}, "Route"),
         headings.map(text => el("th", {scope: "col", class: "num"}, text)))),
       el("tbody", {}, got.routes.map(r => el("tr", {"data-key": r.route},
-        el("th", {scope: "row"}, el("code", {}, r.route)), el("td", {class: "num"}, String(r.calls)),
+        el("th", {scope: "row", class: "wrap"}, el("code", {}, r.route)), el("td", {class: "num"}, String(r.calls)),
         time(r.run_ms), keyed && time(r.key_miss_ms)))))),
     got.other_calls && el("p", {class: "quiet"}, `Calls to other routes: ${got.other_calls}.`),
     silent,

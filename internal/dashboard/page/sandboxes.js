@@ -37,7 +37,7 @@ const columns = [
     show: box => el("a", {href: link("node", {name: box.node, zone: box.zone}), title: `Zone ${box.zone}`}, box.node)},
   {name: "State", value: box => box.state, show: box => badge(box.state, tones[box.state])},
   {name: "Version", value: box => box.version, num: true},
-  {name: "Calls", value: box => box.running, num: true, title: "Calls in progress"},
+  {name: "Running", value: box => box.running, num: true, title: "Calls in progress"},
   {name: "Age", value: box => ms(box.age_ms), num: true},
   {name: "Idle for", value: box => ms(box.state === "idle" ? box.idle_ms : null), num: true},
 ];
