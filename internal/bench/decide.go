@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/minheap"
 	"github.com/rubato-faas/rubato/internal/base/stats"
 	"github.com/rubato-faas/rubato/learner"
 	"github.com/rubato-faas/rubato/zonesched"
@@ -147,7 +148,7 @@ type decideWorld struct {
 	now     time.Time
 	nodes   []*decideNode
 	byName  map[string]*decideNode
-	ends    completions
+	ends    minheap.Of[completionAt]
 	id      int
 	learned int
 	sample  *api.Sample // that of the last call
@@ -167,28 +168,9 @@ type completionAt struct {
 	to  string
 }
 
-type completions []completionAt
-
-// Len, Less, Swap, Push and Pop serve container/heap.
-func (c completions) Len() int { return len(c) }
-
-// Less orders by time, then by order of dispatch.
-func (c completions) Less(i, j int) bool {
-	return c[i].at.Before(c[j].at) || c[i].at.Equal(c[j].at) && c[i].seq < c[j].seq
-}
-
-// Swap serves container/heap.
-func (c completions) Swap(i, j int) { c[i], c[j] = c[j], c[i] }
-
-// Push serves container/heap.
-func (c *completions) Push(x any) { *c = append(*c, x.(completionAt)) }
-
-// Pop serves container/heap.
-func (c *completions) Pop() any {
-	old := *c
-	x := old[len(old)-1]
-	*c = old[:len(old)-1]
-	return x
+// Before orders by time, then by order of dispatch.
+func (c completionAt) Before(o completionAt) bool {
+	return c.at.Before(o.at) || c.at.Equal(o.at) && c.seq < o.seq
 }
 
 func newDecideWorld(o DecideOptions) *decideWorld {

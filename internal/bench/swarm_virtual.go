@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/minheap"
 	"github.com/rubato-faas/rubato/internal/base/timerheap"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 	"github.com/rubato-faas/rubato/learner"
@@ -38,7 +39,7 @@ type virtualSwarm struct {
 	now        time.Time
 	nodes      []*lightNode
 	byName     map[string]*lightNode
-	later      virtualTimers // of the nodes
+	later      minheap.Of[virtualTimer] // of the nodes
 	learner    *learner.Learner
 	loop       virtualLoop
 
@@ -312,16 +313,4 @@ type virtualTimer struct {
 	run func()
 }
 
-// virtualTimers implements heap.Interface.
-type virtualTimers []virtualTimer
-
-func (q virtualTimers) Len() int           { return len(q) }
-func (q virtualTimers) Less(i, j int) bool { return q[i].at.Before(q[j].at) }
-func (q virtualTimers) Swap(i, j int)      { q[i], q[j] = q[j], q[i] }
-func (q *virtualTimers) Push(x any)        { *q = append(*q, x.(virtualTimer)) }
-
-func (q *virtualTimers) Pop() any {
-	last := (*q)[len(*q)-1]
-	*q = (*q)[:len(*q)-1]
-	return last
-}
+func (t virtualTimer) Before(o virtualTimer) bool { return t.at.Before(o.at) }

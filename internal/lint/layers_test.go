@@ -176,7 +176,7 @@ var pure = []string{
 	"zonesched/record", "zonesched/takeover", "zonesched/term", "zonesched/callers", "zonesched/delivery",
 	"coordinator", "coordinator/catalog", "nodeagent", "learner", "zonesched/schedule", "zonesched/reuse",
 	"zonesched/async", "zonesched/followup", "zonesched/activity", "setting", "meter", "source", "source/batch",
-	"switchback", "base/eta", "zonesched/internal/recent",
+	"switchback", "base/eta", "base/minheap", "zonesched/internal/recent",
 }
 
 // technology lists the packages that may import a technology. So it can be replaced in one place.

@@ -230,17 +230,5 @@ func (c *Core) gather(l *lane) {
 	l.queue = slices.DeleteFunc(l.queue, move)
 }
 
-// retryHeap is a container/heap with the earliest retry first.
-type retryHeap []*parkedKey
-
-func (h retryHeap) Len() int           { return len(h) }
-func (h retryHeap) Less(i, j int) bool { return h[i].retryAt.Before(h[j].retryAt) }
-func (h retryHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *retryHeap) Push(k any)        { *h = append(*h, k.(*parkedKey)) }
-
-func (h *retryHeap) Pop() any {
-	last := len(*h) - 1
-	k := (*h)[last]
-	(*h)[last], *h = nil, (*h)[:last]
-	return k
-}
+// Before puts the earliest retry first.
+func (k *parkedKey) Before(o *parkedKey) bool { return k.retryAt.Before(o.retryAt) }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/minheap"
 )
 
 // fillTimeout limits how long a lane waits for a backlog to fill its batch.
@@ -21,7 +22,7 @@ type lane struct {
 	// fillUntil is fillTimeout after queue was last empty.
 	fillUntil time.Time
 	// retries are the parked keys that wait for their retry. retried lets them take turns with the other keys.
-	retries retryHeap
+	retries minheap.Of[*parkedKey]
 	retried bool
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/minheap"
 	"github.com/rubato-faas/rubato/internal/bench"
 	"github.com/rubato-faas/rubato/learner"
 )
@@ -166,7 +167,7 @@ func learnStream(ctx context.Context, s *stream, o LearnOptions, late bool, with
 		m.Build()
 		l.learn, l.grow = l.learn+t1.Sub(t0), l.grow+time.Since(t1)
 	}
-	var pending labels
+	var pending minheap.Of[label]
 	delay := delays(s, o.Outstanding)
 	for i := range s.rows() {
 		if i%1000 == 0 {
@@ -237,21 +238,4 @@ type label struct {
 	row int
 }
 
-type labels []label
-
-func (h labels) Len() int { return len(h) }
-func (h labels) Less(i, j int) bool {
-	return h[i].at < h[j].at || h[i].at == h[j].at && h[i].row < h[j].row
-}
-func (h labels) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-
-// Push implements heap.Interface.
-func (h *labels) Push(x any) { *h = append(*h, x.(label)) }
-
-// Pop implements heap.Interface.
-func (h *labels) Pop() any {
-	old := *h
-	x := old[len(old)-1]
-	*h = old[:len(old)-1]
-	return x
-}
+func (l label) Before(o label) bool { return l.at < o.at || l.at == o.at && l.row < o.row }
