@@ -1,6 +1,9 @@
 package learner
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // Job grows one tree from its own copy of rows. Build may run on any goroutine, while the learner continues.
 // The tree is installed a fixed number of rows after its start. If it is not built by then, it is built at once.
@@ -93,14 +96,7 @@ func (e *ensemble) drawn(w *window) []*Job {
 	return e.batch.jobs
 }
 
-func dueInWarmUp(rows uint64) bool {
-	for _, r := range warmUp {
-		if r == rows {
-			return true
-		}
-	}
-	return false
-}
+func dueInWarmUp(rows uint64) bool { return slices.Contains(warmUp, rows) }
 
 // oldest returns the slot whose tree is oldest in relation to how far it looks back. Own slots come first,
 // then those of stage two.

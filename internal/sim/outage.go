@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -65,10 +66,5 @@ func (s *shard) redirect(fn int32, number uint64, inv *api.Invocation) {
 }
 
 func (c *Config) losesZone(zone int) bool {
-	for _, o := range c.Outages {
-		if o.Lost && o.Zone == zone {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.Outages, func(o Outage) bool { return o.Lost && o.Zone == zone })
 }

@@ -260,7 +260,7 @@ func (d *Decision) explainMode(t *text) {
 		t.say("The rubato policy %s %s, at a cost of %.1f ms (%s).", map[string]string{
 			"run": "would have run it immediately on", "delayed": "would have waited for",
 			"queued": "would have queued it for",
-		}[s.Kind], orNone(s.Node), s.CostMs, s.Clause)
+		}[s.Kind], cmp.Or(s.Node, "no node"), s.CostMs, s.Clause)
 	}
 }
 
@@ -374,11 +374,4 @@ func ModelState(sandbox string) string {
 		return "loaded"
 	}
 	return "not loaded"
-}
-
-func orNone(node string) string {
-	if node == "" {
-		return "no node"
-	}
-	return node
 }

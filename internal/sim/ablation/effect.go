@@ -2,6 +2,7 @@ package ablation
 
 import (
 	"math"
+	"slices"
 
 	"github.com/rubato-faas/rubato/internal/base/stats"
 )
@@ -79,10 +80,5 @@ func (all *Effects) harm(group []int) (most float64) {
 
 // Needed reports whether some metric is clearly worse under the variant.
 func (all *Effects) Needed() bool {
-	for _, e := range all {
-		if e.Change > 0 && e.Clear() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(all[:], func(e Effect) bool { return e.Change > 0 && e.Clear() })
 }
