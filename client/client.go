@@ -13,6 +13,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"net"
@@ -348,9 +349,7 @@ func (c *Client) send(ctx context.Context, r request, at int) (*http.Response, e
 	if err != nil {
 		return nil, err
 	}
-	for k, v := range r.header {
-		req.Header[k] = v
-	}
+	maps.Copy(req.Header, r.header)
 	if !r.deadline.IsZero() { // also if it has passed: the gateway then responds with the right error
 		left := time.Until(r.deadline)
 		req.Header.Set("X-Deadline-Ms", strconv.FormatInt(int64(math.Ceil(float64(left)/1e6)), 10))

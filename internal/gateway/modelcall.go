@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -133,9 +134,7 @@ func (o *modelRoutes) read(r *http.Request, c Caller, path string) (_ *api.Invoc
 // describePrompt is describe for a call of a model. The salt is the owner's, so all callers train one estimate.
 func (s *sketchers) describePrompt(inv *api.Invocation, fn *api.Function, p *prompt.Request) {
 	k := s.of(fn, s.finder.SketchSecret())
-	if inv.Affinity == "" {
-		inv.Affinity = p.Conversation
-	}
+	inv.Affinity = cmp.Or(inv.Affinity, p.Conversation)
 	if inv.Affinity != "" {
 		inv.Affinity = k.salt.Key(inv.Tenant + " " + inv.Affinity)
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -49,9 +50,7 @@ func newShard(w *World, index int32) (*shard, error) {
 	s.specs = w.specs
 	s.wire(seed)
 	core := z.Core
-	if core.Seed == 0 {
-		core.Seed = seed
-	}
+	core.Seed = cmp.Or(core.Seed, seed)
 	if z.Rule != nil {
 		core.Rule = z.Rule(func() time.Duration { return time.Duration(s.now) })
 	}

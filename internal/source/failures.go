@@ -1,6 +1,7 @@
 package source
 
 import (
+	"cmp"
 	"container/heap"
 	"math"
 	"slices"
@@ -67,9 +68,7 @@ func (k *parkedKey) pop() *entry {
 // failed handles a call that has failed wholly or in part.
 func (c *Core) failed(now time.Time, b *Batch, r *Result) {
 	for _, e := range b.entries {
-		if e.suspectedAt == 0 {
-			e.suspectedAt = c.calls + 1
-		}
+		e.suspectedAt = cmp.Or(e.suspectedAt, c.calls+1)
 	}
 	switch l := &c.lanes[b.Lane]; {
 	case b.retry != nil:

@@ -15,6 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/callid"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
 	"github.com/rubato-faas/rubato/internal/sandbox"
@@ -219,9 +220,7 @@ func (q *Queue) drop(ctx context.Context, inv *api.Invocation, why error) error 
 func (q *Queue) Sweep(ctx context.Context) {
 	for wait := firstSweep; ; wait = sweepInterval {
 		before := time.Now()
-		select {
-		case <-time.After(min(wait, q.cfg.DeadLetters.Keep)):
-		case <-ctx.Done():
+		if !tasks.Sleep(ctx, min(wait, q.cfg.DeadLetters.Keep)) {
 			return
 		}
 		// A clock that was set forward during the wait does not count yet, since it may be corrected soon.

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 )
 
 const (
@@ -31,9 +32,7 @@ func retryWrite[T any](ctx context.Context, write func(context.Context) (T, erro
 		if !undecided(err) || errors.Is(err, api.ErrNoSpace) {
 			return v, err
 		}
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
+		if !tasks.Sleep(ctx, retryInterval) {
 			return v, err
 		}
 	}

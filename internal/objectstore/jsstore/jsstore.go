@@ -28,6 +28,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/fair"
 	"github.com/rubato-faas/rubato/internal/base/pace"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
@@ -306,12 +307,7 @@ func rejected(err error, codes ...jetstream.ErrorCode) bool {
 
 // backOff waits after an attempt, which is counted from 1. It returns false if ctx is done first.
 func backOff(ctx context.Context, attempt int) bool {
-	select {
-	case <-time.After(chunkRetryDelay << (attempt - 1)):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return tasks.Sleep(ctx, chunkRetryDelay<<(attempt-1))
 }
 
 // metaPrefix returns the prefix of the subjects of all records.
