@@ -32,7 +32,7 @@ type Config struct {
 	Bind string
 	// Peers has the id of every replica, also of this one, and the address at which the others reach it.
 	// It is the first configuration of a new cluster, and must then be equal on all replicas.
-	// Later the configuration in the log is used.
+	// Later the configuration in the log is used, and an address here only while the one in the log is unreachable.
 	Peers map[string]string
 	// Dir keeps the log, the vote and the snapshots. Only one process may use it at a time.
 	Dir string

@@ -106,6 +106,7 @@ func Open(cfg Config, deps Deps) (*Log, error) {
 		return false
 	})
 	l.raft.RegisterObserver(l.observer)
+	l.streams.layer.log.Store(l)
 	l.waits.Go(l.watch)
 	l.waits.Go(l.bootstrap)
 	return l, nil
@@ -145,7 +146,7 @@ func (l *Log) open(listener net.Listener) (err error) {
 		}
 		undo = append(undo, func() { _ = listener.Close() })
 	}
-	l.streams = newTransport(watchedStreams{newStreamLayer(listener, l.cfg.Peers[l.cfg.ID], l.cfg.TLS), &l.writes}, logger)
+	l.streams = newTransport(newStreamLayer(listener, l.cfg.Peers[l.cfg.ID], l.cfg.TLS), logger)
 	undo = append(undo, func() { _ = l.streams.Close() })
 
 	conf, stable := l.raftConfig(), &voteStore{StableStore: termStore{l.store, l.stop, l.log}}

@@ -64,24 +64,15 @@ func (s *watchedStore) steppedAside() bool {
 	return write != nil && write.steppedAside.Load()
 }
 
-// watchedStreams dials connections that fail after StepAside.
-type watchedStreams struct {
-	raft.StreamLayer
-	writes *watchedStore
-}
-
-func (s watchedStreams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	conn, err := s.StreamLayer.Dial(address, timeout)
-	return watchedConn{conn, s.writes}, err
-}
-
+// watchedConn is a dialed connection. It fails after StepAside.
 type watchedConn struct {
 	net.Conn
-	writes *watchedStore
+	owner *streamLayer
 }
 
 func (c watchedConn) Write(b []byte) (int, error) {
-	if c.writes.steppedAside() {
+	l := c.owner.log.Load()
+	if l != nil && l.writes.steppedAside() {
 		return 0, errSteppedAside
 	}
 	return c.Conn.Write(b)

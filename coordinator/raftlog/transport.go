@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -29,6 +30,7 @@ const rpcTimeout = 10 * time.Second
 // The embedded transport supports it: raft looks for the method RequestPreVote.
 type transport struct {
 	*raft.NetworkTransport
+	layer *streamLayer
 }
 
 var (
@@ -47,10 +49,10 @@ func (t transport) Close() error {
 	return err
 }
 
-func newTransport(streams raft.StreamLayer, log hclog.Logger) transport {
+func newTransport(streams *streamLayer, log hclog.Logger) transport {
 	return transport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: streams, MaxPool: 3, Timeout: rpcTimeout, Logger: log,
-	})}
+	}), streams}
 }
 
 // peerAddr is the address at which peers reach this replica. It can differ from the address that it listens on.
@@ -65,6 +67,7 @@ type streamLayer struct {
 	listener  net.Listener
 	advertise peerAddr
 	tls       *tls.Config
+	log       atomic.Pointer[Log] // set once its raft runs
 
 	mu     sync.Mutex
 	closed bool
@@ -103,16 +106,47 @@ func (s *streamLayer) track(conn net.Conn) *trackedConn {
 	return c
 }
 
-// Dial connects to a peer.
+// headStart is how long a peer's address in the log is tried before its configured one. It leaves time for a vote.
+const headStart = defaultTimeout / 2
+
+// Dial connects to a peer at its address in the log. If that fails, the peer may have moved to its configured address.
 func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	if l := s.log.Load(); l != nil && l.newAddress(address) != "" {
+		if conn, err := s.dial(address, headStart); err == nil {
+			return conn, nil
+		}
+		if conn, err := s.dial(l.newAddress(address), timeout); err == nil {
+			return conn, nil
+		}
+	}
+	return s.dial(address, timeout)
+}
+
+// newAddress returns the configured address of the peer at an address of the log. It is empty if the log has that
+// address too: a replica that responds for two peers would count twice in a majority.
+func (l *Log) newAddress(logged raft.ServerAddress) raft.ServerAddress {
+	configured := map[raft.ServerAddress]raft.ServerAddress{}
+	for _, s := range l.raft.GetConfiguration().Configuration().Servers {
+		configured[s.Address] = raft.ServerAddress(l.cfg.Peers[string(s.ID)])
+	}
+	if _, inLog := configured[configured[logged]]; inLog {
+		return ""
+	}
+	return configured[logged]
+}
+
+func (s *streamLayer) dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+	dial := (&net.Dialer{}).DialContext
 	if s.tls != nil {
-		d := tls.Dialer{Config: s.tls}
-		return d.DialContext(ctx, "tcp", string(address))
+		dial = (&tls.Dialer{Config: s.tls}).DialContext
 	}
-	var d net.Dialer
-	return d.DialContext(ctx, "tcp", string(address))
+	conn, err := dial(ctx, "tcp", string(address))
+	if err != nil {
+		return nil, err
+	}
+	return watchedConn{conn, s}, nil
 }
 
 // Close stops listening and closes every accepted connection.

@@ -19,7 +19,7 @@ hub_key_file: /etc/rubato/hub.key
 raft:
   id: g1          # cannot change later
   bind: 127.0.0.1:7081
-  # All coordinators, including this one. The list cannot change after the first start.
+  # All coordinators, including this one. The IDs cannot change after the first start.
   peers:
     g1: 127.0.0.1:7081
     g2: 127.0.0.1:7181
