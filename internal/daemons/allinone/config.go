@@ -32,7 +32,7 @@ import (
 type Config struct {
 	Name    string            `koanf:"name" doc:"machine name; cannot change (default: the host name)"`
 	Address string            `koanf:"address" doc:"fixed address for peers (default: from servers, or 127.0.0.1)"`
-	Servers map[string]string `koanf:"servers" doc:"addresses of the 1, 3 or 5 servers by name; cannot change"`
+	Servers map[string]string `koanf:"servers" doc:"addresses of the 1, 3 or 5 servers by name; names cannot change"`
 	Zone    string            `koanf:"zone" doc:"zone of this machine"`
 	Tier    string            `koanf:"tier" doc:"tier of the zone: edge or core"`
 	Region  string            `koanf:"region" doc:"region of the zone; unless local, core zones with it are siblings"`

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -40,7 +39,7 @@ func awaitBootstrap(ctx context.Context, cfg Config, peers []string, t *tls.Conf
 		}
 		if who := joinNames(missing); who != last || time.Since(logged) > waitLogInterval {
 			logged, last = time.Now(), who
-			log.Warn(fmt.Sprintf("waiting for %s: the first start needs all %s", who, number(len(cfg.Peers))),
+			log.Warn(fmt.Sprintf("waiting for %s: the first start needs all %s", who, numbers[len(cfg.Peers)]),
 				"advice", "start them, and check the addresses in the setting servers")
 		}
 	}
@@ -58,15 +57,8 @@ func joinNames(names []string) string {
 	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
 
-func number(n int) string {
-	switch n {
-	case 3:
-		return "three"
-	case 5:
-		return "five"
-	}
-	return strconv.Itoa(n)
-}
+// numbers has the possible sizes of a cluster.
+var numbers = map[int]string{3: "three", 5: "five"}
 
 // awaitPeers waits for all NATS servers, and returns those that have not responded after some seconds.
 func awaitPeers(ctx context.Context, cfg Config) (names []string) {

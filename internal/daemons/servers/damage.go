@@ -166,10 +166,7 @@ func (s *Servers) awaitReplicas(
 	ctx, cancel := tasks.CancelOn(ctx, s.Broken())
 	defer cancel()
 	for range tasks.Poll(ctx, pollInterval) {
-		states, err := fetchStates(ctx, cfg)
-		if err != nil {
-			return err
-		}
+		states := fetchStates(ctx, cfg)
 		i := slices.IndexFunc(damaged, func(r *fsck.Replica) bool { return !states.current(r.Name) })
 		if i < 0 {
 			return nil

@@ -3,6 +3,7 @@ package servers
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -85,8 +86,8 @@ func PollDisks(peers map[string]string, ports Ports, files ops.TLSFiles) (_ Disk
 		polling.Go(func() {
 			for range tasks.Poll(ctx, pollInterval) {
 				disk := Disk{Machine: name} // releases up to 0.4.0 do not tell, and count as SpaceEnough
-				_, err := getJSON(ctx, h, "https://"+address(peers[name], ports.Etcd)+diskPath, &disk)
-				disk.Down = err != nil
+				err := getJSON(ctx, h, "https://"+address(peers[name], ports.Etcd)+diskPath, &disk)
+				disk.Down = err != nil && !errors.Is(err, api.ErrNotFound)
 				mu.Lock()
 				all[i] = disk
 				mu.Unlock()
@@ -101,16 +102,19 @@ func PollDisks(peers map[string]string, ports Ports, files ops.TLSFiles) (_ Disk
 	return disks, func() { cancel(); polling.Wait(); h.CloseIdleConnections() }, nil
 }
 
-// getJSON decodes a response into v. found is false for the 404 of an older release, and err is set without a response.
-func getJSON(ctx context.Context, h *http.Client, url string, v any) (found bool, err error) {
+// getJSON decodes a response into v. Any status but 200, such as the 404 of an older release, is api.ErrNotFound.
+func getJSON(ctx context.Context, h *http.Client, url string, v any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return false, err
+		return err
 	}
 	resp, err := h.Do(req)
 	if err != nil {
-		return false, err
+		return err
 	}
 	defer resp.Body.Close()
-	return resp.StatusCode == http.StatusOK && json.NewDecoder(resp.Body).Decode(v) == nil, nil
+	if resp.StatusCode != http.StatusOK {
+		return api.ErrNotFound
+	}
+	return json.NewDecoder(resp.Body).Decode(v)
 }

@@ -84,6 +84,7 @@ func (s *Servers) etcdConfig(ctx context.Context, cfg Config, log *slog.Logger) 
 	c.EnableGRPCGateway = false
 	c.UserHandlers = map[string]http.Handler{
 		diskPath: http.HandlerFunc(s.serveDisk), statePath: http.HandlerFunc(s.serveState),
+		successorPath: http.HandlerFunc(s.serveSuccessor),
 	}
 	if len(cfg.Peers) < 2 {
 		// A single member can have a short election timeout. With a longer one, a lease of 2 s would live longer.
@@ -116,11 +117,11 @@ func (s *Servers) etcdConfig(ctx context.Context, cfg Config, log *slog.Logger) 
 	c.ListenPeerUrls, c.AdvertisePeerUrls = at(cfg.Listen, cfg.Ports.EtcdPeers), at(here, cfg.Ports.EtcdPeers)
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(cfg.Peers)) {
-		all = append(all, name+"="+at(cfg.Peers[name], cfg.Ports.EtcdPeers)[0].String())
+		all = append(all, name+"="+cfg.url(name, cfg.Ports.EtcdPeers))
 	}
 	c.InitialCluster = strings.Join(all, ",")
 	if _, err := os.Stat(filepath.Join(c.Dir, "member")); errors.Is(err, os.ErrNotExist) && len(cfg.Peers) > 1 {
-		joins, err := rejoin(ctx, cfg, c, log)
+		joins, err := rejoin(ctx, cfg, log)
 		if err != nil {
 			return nil, err
 		}
@@ -129,4 +130,21 @@ func (s *Servers) etcdConfig(ctx context.Context, cfg Config, log *slog.Logger) 
 		}
 	}
 	return c, nil
+}
+
+// url returns the URL of one of etcd's ports on a machine.
+func (c *Config) url(name string, port int) string {
+	if c.TLS.Enabled() {
+		return "https://" + address(c.Peers[name], port)
+	}
+	return "http://" + address(c.Peers[name], port)
+}
+
+func (c *Config) otherURLs(port int) (urls []string) {
+	for _, name := range slices.Sorted(maps.Keys(c.Peers)) {
+		if name != c.Name {
+			urls = append(urls, c.url(name, port))
+		}
+	}
+	return urls
 }

@@ -3,7 +3,6 @@ package servers
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,13 +10,10 @@ import (
 	"net/http"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
 
 	"github.com/rubato-faas/rubato/internal/base/tasks"
@@ -34,22 +30,15 @@ func IgnoreProxies() {
 
 // rejoin lets a machine that lost its data take its place in the cluster again. It reports whether it did. Etcd does
 // not accept the old member without its data, so it is replaced by a new one.
-func rejoin(ctx context.Context, cfg Config, c *embed.Config, log *slog.Logger) (bool, error) {
-	cc, scheme := clientv3.Config{Logger: zap.NewNop()}, c.ListenClientUrls[0].Scheme+"://"
-	var peers []string
-	for name, addr := range cfg.Peers {
-		if name != cfg.Name {
-			cc.Endpoints = append(cc.Endpoints, scheme+address(addr, cfg.Ports.Etcd))
-			peers = append(peers, scheme+address(addr, cfg.Ports.EtcdPeers))
-		}
-	}
+func rejoin(ctx context.Context, cfg Config, log *slog.Logger) (bool, error) {
+	cc := clientv3.Config{Logger: zap.NewNop(), Endpoints: cfg.otherURLs(cfg.Ports.Etcd)}
 	if cfg.TLS.Enabled() {
 		var err error
 		if cc.TLS, err = cfg.TLS.Client(); err != nil {
 			return false, err
 		}
 	}
-	if is, err := awaitBootstrap(ctx, cfg, peers, cc.TLS, log); err != nil || !is {
+	if is, err := awaitBootstrap(ctx, cfg, cfg.otherURLs(cfg.Ports.EtcdPeers), cc.TLS, log); err != nil || !is {
 		return false, err
 	}
 	cl, err := clientv3.New(cc)
@@ -60,34 +49,28 @@ func rejoin(ctx context.Context, cfg Config, c *embed.Config, log *slog.Logger) 
 	var is *clientv3.MemberListResponse
 	if err := retryMemberChange(ctx, log, func(ctx context.Context) (err error) {
 		is, err = cl.MemberList(ctx)
+		if errors.Is(err, context.DeadlineExceeded) {
+			log.Warn("etcd has no majority, so this empty machine cannot join", "advice", "start the other servers. "+
+				"If most have lost their disks: stop all servers, delete servers/etcd in their state directories, raise "+
+				"scheduler.etcd.generation on all schedulers, and start them (see docs/guides/servers.md)")
+		}
 		return err
 	}); err != nil {
 		return false, fmt.Errorf("list the machines: %w", err)
 	}
-	here := c.AdvertisePeerUrls[0].String()
-	at := slices.IndexFunc(is.Members, func(m *etcdserverpb.Member) bool { return slices.Contains(m.PeerURLs, here) })
-	if at < 0 {
-		// The cluster may have begun with a wrong address of this machine. Etcd waits for the member at that address,
-		// and rejects another one.
-		at = slices.IndexFunc(is.Members, func(m *etcdserverpb.Member) bool {
-			return m.Name == cfg.Name && len(m.ClientURLs) == 0
-		})
+	if err := cfg.checkJoin(ctx, is.Members); err != nil {
+		return false, err
 	}
-	if at >= 0 && len(is.Members[at].ClientURLs) == 0 { // it never ran
-		if m := is.Members[at]; !slices.Contains(m.PeerURLs, here) {
-			log.Warn("the etcd member of this machine has a wrong address and never ran: correcting it",
-				"was", strings.Join(m.PeerURLs, " "), "is", here)
-			if err := retryMemberChange(ctx, log, func(ctx context.Context) error {
-				_, err := cl.MemberUpdate(ctx, m.ID, []string{here})
-				return err
-			}); err != nil {
-				return false, fmt.Errorf("correct the address of this machine: %w", err)
-			}
-		}
+	here := cfg.url(cfg.Name, cfg.Ports.EtcdPeers)
+	at := slices.IndexFunc(is.Members, func(m *member) bool { return slices.Contains(m.PeerURLs, here) })
+	if at >= 0 && !hasRun(is.Members[at]) {
 		return true, nil
 	}
+	if at < 0 { // the machine has a new address, or the cluster began with a wrong one
+		at = slices.IndexFunc(is.Members, func(m *member) bool { return m.Name == cfg.Name })
+	}
 	if at >= 0 {
-		log.Warn("this machine has no etcd data: replacing its former member")
+		log.Warn("this machine has no etcd data: replacing its former member", "was", is.Members[at].PeerURLs)
 		if err := retryMemberChange(ctx, log, func(ctx context.Context) error {
 			_, err := cl.MemberRemove(ctx, is.Members[at].ID)
 			return err
@@ -164,25 +147,12 @@ var errForming = errors.New("the cluster is new")
 // formed returns nil if the cluster of a machine's etcd exists. Its members publish their client URLs as soon as
 // there is a majority.
 func formed(ctx context.Context, h *http.Client, peer string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, peer+"/members", nil)
-	if err != nil {
+	var members []*member
+	if err := getJSON(ctx, h, peer+"/members", &members); err != nil {
 		return err
 	}
-	resp, err := h.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	var members []struct {
-		ClientURLs []string `json:"clientURLs"`
-	}
-	if err := json.NewDecoder(resp.Body).Decode(&members); err != nil {
-		return err
-	}
-	for _, m := range members {
-		if len(m.ClientURLs) > 0 {
-			return nil
-		}
+	if slices.ContainsFunc(members, hasRun) {
+		return nil
 	}
 	return errForming
 }

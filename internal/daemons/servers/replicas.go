@@ -107,33 +107,36 @@ type storeStates map[string]storeState
 // stateTimeout limits the wait for a machine's storeState. After it, the machine is left out.
 const stateTimeout = 2 * time.Second
 
-// fetchStates asks all machines concurrently.
-func fetchStates(ctx context.Context, cfg Config) (_ storeStates, err error) {
-	scheme, transport := "http://", &http.Transport{DisableKeepAlives: true}
-	if cfg.TLS.Enabled() {
-		scheme = "https://"
-		transport.TLSClientConfig, err = cfg.TLS.Client()
+// get is getJSON on a new connection to another machine.
+func (c *Config) get(ctx context.Context, url string, v any) (err error) {
+	transport := &http.Transport{DisableKeepAlives: true}
+	if c.TLS.Enabled() {
+		transport.TLSClientConfig, err = c.TLS.Client()
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	h := &http.Client{Timeout: stateTimeout, Transport: transport}
+	return getJSON(ctx, &http.Client{Timeout: stateTimeout, Transport: transport}, url, v)
+}
+
+// fetchStates asks all machines concurrently.
+func fetchStates(ctx context.Context, cfg Config) storeStates {
 	states := storeStates{}
 	var mu sync.Mutex
 	var requests sync.WaitGroup
-	for name, host := range cfg.Peers {
+	for name := range cfg.Peers {
 		requests.Go(func() {
 			var state storeState
-			found, _ := getJSON(ctx, h, scheme+address(host, cfg.Ports.Etcd)+statePath, &state)
+			err := cfg.get(ctx, cfg.url(name, cfg.Ports.Etcd)+statePath, &state)
 			mu.Lock()
 			defer mu.Unlock()
-			if found {
+			if err == nil {
 				states[name] = state
 			}
 		})
 	}
 	requests.Wait()
-	return states, nil
+	return states
 }
 
 // current reports whether a stream has a leader, and all replicas but one are running and current.
@@ -233,7 +236,7 @@ const (
 func (c Config) Inspect(ctx context.Context) map[string][]wire.Remark {
 	out := map[string][]wire.Remark{}
 	for range compareAttempts {
-		states, _ := fetchStates(ctx, c) // health checks report unusable certificates
+		states := fetchStates(ctx, c) // health checks report unusable certificates
 		done := true
 		for _, machine := range slices.Sorted(maps.Keys(states)) {
 			compared := states.compare(machine)

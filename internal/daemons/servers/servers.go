@@ -29,8 +29,8 @@ type Config struct {
 	Dir string
 	// Listen is the IP address to listen on.
 	Listen string
-	// Name is this machine's name, and Peers has the addresses of all machines with servers, by name. They must not
-	// change. Without Peers, the servers are standalone and take free ports.
+	// Name is this machine's name, and Peers has the addresses of all machines with servers, by name. The names must
+	// not change. Without Peers, the servers are standalone and take free ports.
 	Name  string
 	Peers map[string]string
 	Ports Ports
@@ -80,6 +80,7 @@ type Servers struct {
 	cfg      Config
 	accounts *accounts
 	etcd     *embed.Etcd
+	stored   []*member // etcd's members before this start
 	failure  *failure
 	machine  string // its name in errors
 	disk     disk
@@ -112,6 +113,9 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) 
 	}
 	if host, err := os.Hostname(); err == nil && len(cfg.Peers) == 0 {
 		s.machine = host
+	}
+	if err := s.checkMembers(ctx); err != nil {
+		return nil, fmt.Errorf("servers: %w", err)
 	}
 	s.disk.manageReserve()
 	err = s.repairStore(ctx, cfg, log)

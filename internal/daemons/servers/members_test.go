@@ -1,0 +1,129 @@
+package servers
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+func TestOnlyChangedNamesAreRejected(t *testing.T) {
+	for _, c := range []struct {
+		members, settings string // a member with "?" never ran
+		rejected          bool
+	}{
+		{"a", "renamed", false},
+		{"default", "", false},
+		{"a b c", "a b c", false},
+		{"a b", "a b c", false},
+		{"a b ?", "a b c", false},
+		{"a b typo?", "a b c", false},
+		{"a?", "a b c", false},
+		{"a", "a b c", true},
+		{"a b c", "a", true},
+		{"a b c", "a b d", true},
+		{"a b c", "a b c d e", true},
+	} {
+		var members []*member
+		for name := range strings.FieldsSeq(c.members) {
+			m := &member{Name: strings.TrimSuffix(name, "?")}
+			if m.Name == name {
+				m.ClientURLs = []string{"http://old"}
+			}
+			members = append(members, m)
+		}
+		cfg := Config{Peers: map[string]string{}}
+		for name := range strings.FieldsSeq(c.settings) {
+			cfg.Peers[name] = "new"
+		}
+		if err := cfg.checkNames(members); (err != nil) != c.rejected {
+			t.Errorf("from %q to %q: %v", c.members, c.settings, err)
+		}
+	}
+}
+
+func TestOneServerSurvivesAnAttemptToGrow(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	log := slog.New(slog.DiscardHandler)
+	a := Config{
+		Dir: t.TempDir(), Listen: "127.0.0.1", Name: "a", Peers: map[string]string{"a": "127.0.0.1"},
+		Ports: Ports{NATS: freePort(t), NATSPeers: freePort(t), Etcd: freePort(t), EtcdPeers: freePort(t)},
+	}
+	grow := func(cfg Config) {
+		cfg.Peers = map[string]string{"a": "127.0.0.1", "b": "127.0.0.2", "c": "127.0.0.3"}
+		if _, err := Start(ctx, cfg, log); !errors.Is(err, api.ErrInvalid) {
+			t.Fatalf("%s as one of three: %v", cfg.Name, err)
+		}
+	}
+	s, err := Start(ctx, a, log)
+	must(t, err)
+	b := Config{Dir: t.TempDir(), Listen: "127.0.0.2", Name: "b", Ports: a.Ports}
+	grow(b)
+	if _, err := os.Stat(b.storeDir()); err == nil {
+		t.Error("the NATS server of b has started")
+	}
+	s.Stop()
+	grow(a)
+
+	a.Name = "renamed"
+	a.Peers = map[string]string{a.Name: a.Listen}
+	s, err = Start(ctx, a, log)
+	must(t, err)
+	s.Stop()
+}
+
+func TestReplacementNeedsTheConsentOfTheSurvivors(t *testing.T) {
+	const was, is = "127.0.0.3", "127.0.0.9"
+	for _, c := range []struct {
+		name, here       string
+		settings         []string // the address of c at each running survivor
+		oldRuns, allowed bool
+	}{
+		{"dead", is, []string{is, is}, false, true},
+		{"same address", was, nil, false, true},
+		{"still reachable", is, []string{is, is}, true, false},
+		{"partitioned, and a twin starts", is, []string{was, was}, false, false},
+		{"one survivor has old settings", is, []string{is, was}, false, false},
+		{"no majority", is, []string{is}, false, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			ports := Ports{Etcd: freePort(t), EtcdPeers: freePort(t)}
+			config := func(c string) Config {
+				return Config{Name: "c", Ports: ports, Peers: map[string]string{"a": "127.0.0.1", "b": "127.0.0.2", "c": c}}
+			}
+			serve := func(host string, port int, h http.HandlerFunc) {
+				l, err := net.Listen("tcp", address(host, port))
+				must(t, err)
+				s := &httptest.Server{Listener: l, Config: &http.Server{Handler: h}}
+				s.Start()
+				t.Cleanup(s.Close)
+			}
+			old := config(was)
+			var members []*member
+			for _, name := range []string{"a", "b", "c"} {
+				urls := []string{old.url(name, ports.EtcdPeers)}
+				members = append(members, &member{Name: name, PeerURLs: urls, ClientURLs: urls})
+			}
+			for i, setting := range c.settings {
+				serve(old.Peers[members[i].Name], ports.Etcd, (&Servers{cfg: config(setting), stored: members}).serveSuccessor)
+			}
+			if c.oldRuns {
+				serve(was, ports.EtcdPeers, http.NotFound)
+			}
+			cfg := config(c.here)
+			if err := cfg.checkJoin(t.Context(), members); (err == nil) != c.allowed {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
