@@ -239,7 +239,8 @@ names with --host and --domain. The machines keep the key for secrets only with 
 }
 
 func newInitRenew(o *initOptions) *cobra.Command {
-	return &cobra.Command{
+	var newServers bool
+	cmd := &cobra.Command{
 		Use: "renew", Short: "Renew certificates and distribute the current tokens",
 		Long: `Write new certificates and NATS users, and the tokens in admin/tokens.yaml, to the directory of
 every machine. Then copy the directories to the machines again. The changes take effect within seconds,
@@ -256,6 +257,9 @@ that directory loses the tokens and the scheduler's credentials.`,
 			if err != nil {
 				return err
 			}
+			if err := c.CheckServers(); err != nil && !newServers {
+				return asUsage(err)
+			}
 			if err := c.Renew(); err != nil {
 				return err
 			}
@@ -266,6 +270,8 @@ that directory loses the tokens and the scheduler's credentials.`,
 			return o.printTokenHint(cmd.OutOrStdout(), c)
 		},
 	}
+	cmd.Flags().BoolVar(&newServers, "new-servers", false, "accept changed names of servers; all must start without data")
+	return cmd
 }
 
 // printTokenHint says what it takes until changed tokens are valid everywhere.

@@ -2,12 +2,10 @@ package setup
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/base/durable"
 	"github.com/rubato-faas/rubato/internal/base/hosts"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 )
@@ -62,15 +60,7 @@ func (c *Cluster) configureDomain(machines []string) (changed []string, err erro
 		if !slices.Contains(c.Plan.Machines[name].Roles, allinone.RoleScheduler) {
 			continue
 		}
-		file := c.path(name, fileSite)
-		text, err := os.ReadFile(file)
-		if err != nil {
-			return nil, err
-		}
-		if text, err = set(text, c.Plan.domainOf(c.Plan.place(name)), "scheduler", "gateway", "domain"); err != nil {
-			return nil, fmt.Errorf("%w: %s: %w", api.ErrInvalid, file, err)
-		}
-		if err := durable.Write(file, text); err != nil {
+		if err := c.configure(name, c.Plan.domainOf(c.Plan.place(name)), "scheduler", "gateway", "domain"); err != nil {
 			return nil, err
 		}
 		changed = append(changed, name)

@@ -2,19 +2,12 @@ package setup
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
-	"io/fs"
 	"net"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 )
 
@@ -67,18 +60,9 @@ func (p *Plan) gateways(place string) []string {
 
 // gatewayPort returns ports.gateway of a machine, or 0 if its site.yaml does not set it or is not here.
 func (c *Cluster) gatewayPort(name string) (int, error) {
-	file := c.path(name, fileSite)
-	text, err := os.ReadFile(file)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return 0, err
-	}
-	var has struct {
-		Ports struct{ Gateway int }
-	}
-	if err := yaml.Unmarshal(text, &has); err != nil {
-		return 0, fmt.Errorf("%w: %s: %w", api.ErrInvalid, file, err)
-	}
-	return has.Ports.Gateway, nil
+	var has struct{ Ports struct{ Gateway int } }
+	_, err := readYAML(c.path(name, fileSite), &has)
+	return has.Ports.Gateway, err
 }
 
 // clientPorts returns the ports in client.env that are not the default, by host.

@@ -3,13 +3,9 @@ package setup
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/base/durable"
 )
 
 // Move makes an edge site of a zone that uses the hub's servers. Its machines keep their names, addresses and settings.
@@ -76,18 +72,13 @@ func (p *Plan) move(zone, place string, schedules func(name string) bool) (machi
 
 // moveFile changes the configuration of a machine whose zone has moved.
 func (c *Cluster) moveFile(name string) error {
-	file := c.path(name, fileSite)
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
 	var was struct {
 		Scheduler struct{ Etcd struct{ Generation int } }
 	}
-	err = yaml.Unmarshal(text, &was)
+	_, err := readYAML(c.path(name, fileSite), &was)
 	change := func(value any, path ...string) {
 		if err == nil {
-			text, err = set(text, value, path...)
+			err = c.configure(name, value, path...)
 		}
 	}
 	now := c.Plan.settings(name, c.hub)
@@ -101,8 +92,5 @@ func (c *Cluster) moveFile(name string) error {
 	}
 	// The site's etcd counts leaders from the beginning. With the old generation, nodes would ignore the next ones.
 	change(max(was.Scheduler.Etcd.Generation, 1)+1, "scheduler", "etcd", "generation")
-	if err != nil {
-		return fmt.Errorf("%w: %s: %w", api.ErrInvalid, file, err)
-	}
-	return durable.Write(file, text)
+	return err
 }

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/keyring"
 	"github.com/rubato-faas/rubato/internal/base/places"
@@ -64,10 +62,7 @@ func (c *Cluster) ShareKey(site string) (machines []string, err error) {
 }
 
 // HasKey reports whether the cluster has a key for secrets. Those of earlier releases get it from Renew.
-func (c *Cluster) HasKey() bool {
-	_, err := os.Stat(KeyFile(c.Dir))
-	return err == nil
-}
+func (c *Cluster) HasKey() bool { return exists(KeyFile(c.Dir)) }
 
 // placeKey writes the cluster's key file to the directory of a machine that needs it, and removes it from any other.
 func (c *Cluster) placeKey(name string) (has bool, err error) {
@@ -107,9 +102,8 @@ func (c *Cluster) hasTokens(name string) bool {
 // schedules reports whether a machine runs a scheduler. Its operator may have removed that role from its site.yaml.
 func (c *Cluster) schedules(name string) bool {
 	var edited struct{ Roles *[]string }
-	text, err := os.ReadFile(c.path(name, fileSite))
-	if err == nil && yaml.Unmarshal(text, &edited) == nil && edited.Roles != nil &&
-		!slices.Contains(*edited.Roles, allinone.RoleScheduler) {
+	_, err := readYAML(c.path(name, fileSite), &edited)
+	if err == nil && edited.Roles != nil && !slices.Contains(*edited.Roles, allinone.RoleScheduler) {
 		return false
 	}
 	return slices.Contains(c.Plan.Machines[name].Roles, allinone.RoleScheduler)

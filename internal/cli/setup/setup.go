@@ -62,8 +62,10 @@ type Cluster struct {
 }
 
 // Exists reports whether dir has a cluster.
-func Exists(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, admin, filePlan))
+func Exists(dir string) bool { return exists(filepath.Join(dir, admin, filePlan)) }
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
 	return err == nil
 }
 
@@ -156,7 +158,8 @@ func Open(dir string, now time.Time, validity time.Duration) (*Cluster, error) {
 		return nil, fmt.Errorf("%w: %s: %w", api.ErrInvalid, filepath.Join(dir, admin, fileAccount), err)
 	}
 	c.nats = &identities{account}
-	return c, c.readUsers()
+	_, err = readYAML(filepath.Join(dir, admin, fileUsers), &c.users)
+	return c, err
 }
 
 // Add adds machines to the cluster: to an edge site, or where their zones are if place is empty. It also adds pools.
@@ -337,6 +340,8 @@ func (c *Cluster) files(name string, accounts []byte) (map[string][]byte, error)
 				return sitePermissions(place, c.Plan.zonesOf(place)).at(c.Plan, place)
 			})
 		}
+	} else {
+		err = c.withdraw(name, allinone.FileAccounts) // which marks a server for CheckServers
 	}
 	if schedules {
 		if c.Plan.Tokenless(place) {

@@ -2,9 +2,11 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -107,7 +109,7 @@ func (p *Plan) settings(name string, hub []string) *settings {
 func (s *settings) file() ([]byte, error) {
 	text := bytes.NewBufferString("# \"rubato site --print-config\" prints all settings.\n")
 	if s.Servers[s.Name] != "" {
-		text.WriteString("# This machine is a server: name, address and servers cannot change after the first start.\n")
+		text.WriteString("# This machine is a server: see docs/guides/servers.md before you edit name, address or servers.\n")
 	}
 	e := yaml.NewEncoder(text)
 	e.SetIndent(2)
@@ -149,37 +151,70 @@ func (c *Cluster) openHub() error {
 		return err
 	}
 	for _, name := range c.Plan.Servers {
-		file, port := c.path(name, fileSite), SitesPort
-		text, err := os.ReadFile(file)
-		if errors.Is(err, fs.ErrNotExist) {
-			c.ByHand = append(c.ByHand, name)
-		} else if err != nil {
+		var has struct{ Ports struct{ Sites int } }
+		found, err := readYAML(c.path(name, fileSite), &has)
+		switch {
+		case err != nil:
 			return err
-		} else {
-			var has struct {
-				Ports struct{ Sites int }
+		case !found:
+			c.ByHand = append(c.ByHand, name)
+		case has.Ports.Sites == 0:
+			if err := c.configure(name, SitesPort, "ports", "sites"); err != nil {
+				return err
 			}
-			if err := yaml.Unmarshal(text, &has); err != nil {
-				return fmt.Errorf("%w: %s: %w", api.ErrInvalid, file, err)
-			}
-			if port = has.Ports.Sites; port == 0 {
-				port = SitesPort
-				if text, err = set(text, port, "ports", "sites"); err != nil {
-					return fmt.Errorf("%w: %s: %w", api.ErrInvalid, file, err)
-				}
-				if err := durable.Write(file, text); err != nil {
-					return err
-				}
-				c.Changed = append(c.Changed, name)
-			}
+			c.Changed = append(c.Changed, name)
 		}
-		_, err = os.Stat(c.path(name, keyring.File))
-		if err != nil && c.hasKey(name) && !c.schedules(name) && !slices.Contains(c.Changed, name) {
+		if !exists(c.path(name, keyring.File)) && c.hasKey(name) && !c.schedules(name) && !slices.Contains(c.Changed, name) {
 			c.Changed = append(c.Changed, name) // for the first joined site
 		}
-		c.hub = append(c.hub, net.JoinHostPort(c.Plan.Machines[name].Address, strconv.Itoa(port)))
+		c.hub = append(c.hub, net.JoinHostPort(c.Plan.Machines[name].Address, strconv.Itoa(cmp.Or(has.Ports.Sites, SitesPort))))
 	}
 	return c.machines(c.Changed, false) // NATS users from before the first site may lack permissions
+}
+
+// CheckServers rejects edits of the servers' names. The files of the last command show which machines were servers.
+func (c *Cluster) CheckServers() error {
+	for _, name := range c.Plan.names() {
+		var has struct{ Servers map[string]string }
+		if _, err := readYAML(c.path(name, fileSite), &has); err != nil {
+			return err
+		}
+		planned := slices.Sorted(slices.Values(c.Plan.serversOf(c.Plan.place(name))))
+		serves, served := slices.Contains(planned, name), exists(c.path(name, allinone.FileAccounts))
+		switched := serves != served && exists(c.path(name, allinone.FileKey)) // its files may be kept elsewhere
+		renamed := serves && len(planned) > 1 && c.users.Complete && c.users.Keys[name] == nil
+		disagrees := serves && len(has.Servers) > 0 && !slices.Equal(planned, slices.Sorted(maps.Keys(has.Servers)))
+		if switched || renamed || disagrees {
+			return fmt.Errorf("%w: machine %s: the names of the servers have changed: undo the edit, or add --new-servers "+
+				"if all servers will start without data (see docs/guides/servers.md)", api.ErrInvalid, name)
+		}
+	}
+	return nil
+}
+
+// readYAML decodes a file into v, which stays as it is if the file does not exist.
+func readYAML(file string, v any) (found bool, _ error) {
+	text, err := os.ReadFile(file)
+	if err == nil {
+		err = yaml.Unmarshal(text, v)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, fmt.Errorf("%w: %s: %w", api.ErrInvalid, file, err)
+	}
+	return err == nil, nil
+}
+
+// configure changes one setting of a machine.
+func (c *Cluster) configure(name string, value any, path ...string) error {
+	file := c.path(name, fileSite)
+	text, err := os.ReadFile(file)
+	if err == nil {
+		text, err = set(text, value, path...)
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", api.ErrInvalid, file, err)
+	}
+	return durable.Write(file, text)
 }
 
 // set changes one setting in a YAML file. The others and the comments stay.

@@ -1,17 +1,11 @@
 package setup
 
 import (
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 	"github.com/rubato-faas/rubato/internal/daemons/servers"
 )
@@ -29,18 +23,6 @@ type issued struct {
 	Keys map[string][]string `yaml:"keys"`
 	// Revoked are the machines that have got no new users since their revocation.
 	Revoked []string `yaml:"revoked,omitempty,flow"`
-}
-
-func (c *Cluster) readUsers() error {
-	file := filepath.Join(c.Dir, admin, fileUsers)
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = yaml.Unmarshal(text, &c.users)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %s: %w", api.ErrInvalid, file, err)
-	}
-	return nil
 }
 
 func (c *Cluster) saveUsers() error {
