@@ -80,6 +80,7 @@ func TestIntegrationDocsRecoverFromTwoLostDisks(t *testing.T) {
 destroy 10.0.0.2; destroy 10.0.0.3
 update b 10.0.0.2; update c 10.0.0.3
 retry 'grep "etcd has no majority.*servers/etcd.*etcd.generation" hosts/10.0.0.2.log'
+test ! -e hosts/10.0.0.2/var/lib/rubato/servers/nats/jetstream # NATS has not started
 <recover-from-two-lost-disks-1>
 intact`)
 }

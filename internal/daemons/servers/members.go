@@ -25,18 +25,19 @@ type member = etcdserverpb.Member
 func hasRun(m *member) bool { return len(m.ClientURLs) > 0 }
 
 // checkMembers rejects settings that would damage the cluster. It runs before NATS, which accepts any server.
-func (s *Servers) checkMembers(ctx context.Context) error {
+// joins means that this machine has no etcd data, while the cluster exists.
+func (s *Servers) checkMembers(ctx context.Context) (joins bool, _ error) {
 	s.stored = storedMembers(s.cfg.Dir)
 	if len(s.stored) > 0 {
-		return s.cfg.checkNames(s.stored)
+		return false, s.cfg.checkNames(s.stored)
 	}
 	for _, peer := range s.cfg.otherURLs(s.cfg.Ports.EtcdPeers) {
 		var members []*member
 		if err := s.cfg.get(ctx, peer+"/members", &members); err == nil {
-			return s.cfg.checkJoin(ctx, members)
+			return slices.ContainsFunc(members, hasRun), s.cfg.checkJoin(ctx, members)
 		}
 	}
-	return nil // rejoin checks again when the others are up
+	return false, nil // rejoin checks again when the others are up
 }
 
 // storedMembers reads etcd's database without changing it. Errors are left to etcd, which opens it next.

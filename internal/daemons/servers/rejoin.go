@@ -51,8 +51,9 @@ func rejoin(ctx context.Context, cfg Config, log *slog.Logger) (bool, error) {
 		is, err = cl.MemberList(ctx)
 		if errors.Is(err, context.DeadlineExceeded) {
 			log.Warn("etcd has no majority, so this empty machine cannot join", "advice", "start the other servers. "+
-				"If most have lost their disks: stop all servers, delete servers/etcd in their state directories, raise "+
-				"scheduler.etcd.generation on all schedulers, and start them (see docs/guides/servers.md)")
+				"If most have lost their disks: stop all servers, delete servers/etcd in their state directories, "+
+				"replace servers/nats on the empty ones by a survivor's copy, raise scheduler.etcd.generation on all "+
+				"schedulers, and start them (see docs/guides/servers.md)")
 		}
 		return err
 	}); err != nil {

@@ -114,7 +114,8 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) 
 	if host, err := os.Hostname(); err == nil && len(cfg.Peers) == 0 {
 		s.machine = host
 	}
-	if err := s.checkMembers(ctx); err != nil {
+	joins, err := s.checkMembers(ctx)
+	if err != nil {
 		return nil, fmt.Errorf("servers: %w", err)
 	}
 	s.disk.manageReserve()
@@ -123,6 +124,9 @@ func Start(ctx context.Context, cfg Config, log *slog.Logger) (*Servers, error) 
 		err = fmt.Errorf("servers check NATS data: %w", err)
 	} else {
 		err = s.startTunnels(log)
+	}
+	if err == nil && joins && s.etcd == nil { // wait for a majority: empty NATS servers would outvote the last with data
+		err = s.startEtcd(ctx, cfg, log)
 	}
 	if err == nil {
 		err = s.startNATS(cfg)
