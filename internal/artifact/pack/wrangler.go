@@ -39,13 +39,17 @@ var (
 	lastCommaRE = regexp.MustCompile(`("(?:[^"\\]|\\.)*")|,(\s*[}\]])`)
 )
 
+// UnmarshalJSONC is json.Unmarshal for text with comments and trailing commas.
+func UnmarshalJSONC(text []byte, v any) error {
+	return json.Unmarshal(lastCommaRE.ReplaceAll(commentRE.ReplaceAll(text, []byte("$1")), []byte("$1$2")), v)
+}
+
 // ParseWrangler parses TOML or JSON with comments, as the name says.
 func ParseWrangler(name string, content []byte) (*Wrangler, error) {
 	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // the parser rejects what remains
 	unmarshal := toml.Unmarshal
 	if path.Ext(name) != ".toml" {
-		text = lastCommaRE.ReplaceAll(commentRE.ReplaceAll(text, []byte("$1")), []byte("$1$2"))
-		unmarshal = json.Unmarshal
+		unmarshal = UnmarshalJSONC
 	}
 	var w Wrangler
 	var all map[string]any

@@ -1,6 +1,7 @@
 package compile
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -202,12 +203,46 @@ func (b *bundle) write(w *workspace, dir string) (made bundled, err error) {
 
 const metadataAdvice = `esbuild ignores emitDecoratorMetadata: add a "build" script that runs tsc, and `
 
-var decoratorMetadataRE = regexp.MustCompile(`(?m)^[^/\n]*"emitDecoratorMetadata"\s*:\s*true`)
+// emitsMetadata returns the emitDecoratorMetadata that a tsconfig.json sets or inherits, or nil. seen ends cycles.
+func emitsMetadata(file string, seen map[string]bool) *bool {
+	var c struct {
+		Extends         any // a name or a list
+		CompilerOptions struct{ EmitDecoratorMetadata *bool }
+	}
+	text, _ := pack.ReadFile(file, maxTextBytes) // it is optional
+	if err := pack.UnmarshalJSONC(bytes.TrimPrefix(text, []byte("\ufeff")), &c); err != nil || seen[file] {
+		return nil
+	}
+	seen[file] = true
+	emits := c.CompilerOptions.EmitDecoratorMetadata
+	bases, _ := c.Extends.([]any)
+	for _, base := range slices.Backward(append(bases, c.Extends)) { // the last one wins
+		if name, ok := base.(string); ok {
+			emits = cmp.Or(emits, emitsMetadata(findBase(filepath.Dir(file), name), seen))
+		}
+	}
+	return emits
+}
+
+// findBase returns the file that a tsconfig.json in dir extends, by its path or in a package, or "".
+func findBase(dir, name string) string {
+	if !strings.HasPrefix(name, ".") {
+		name = path.Join(nodeModules, name)
+	}
+	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		for _, suffix := range []string{".json", "/tsconfig.json", ""} {
+			if exists(dir, name+suffix) {
+				return realPath(filepath.Join(dir, name+suffix))
+			}
+		}
+	}
+	return ""
+}
 
 // ignored warns of what the project's own runner would do, and esbuild does not.
 func (b *bundle) ignored(w *workspace) (warnings []string) {
-	settings, _ := pack.ReadFile(filepath.Join(w.project, "tsconfig.json"), maxTextBytes) // it is optional
-	losesMetadata := isTypeScript(b.entry) && decoratorMetadataRE.Match(settings)
+	emits := emitsMetadata(filepath.Join(w.project, "tsconfig.json"), map[string]bool{})
+	losesMetadata := isTypeScript(b.entry) && emits != nil && *emits
 	if !b.server {
 		if losesMetadata {
 			return []string{metadataAdvice + "name the compiled file with --handler"}

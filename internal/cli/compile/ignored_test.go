@@ -18,3 +18,30 @@ func TestTypeScriptHandlerIsWarnedOfDecoratorMetadata(t *testing.T) {
 		}
 	}
 }
+
+func TestDecoratorMetadataIsInherited(t *testing.T) {
+	const on = `{"compilerOptions": {"emitDecoratorMetadata": true, /* for TypeORM */}}`
+	for settings, want := range map[string]int{
+		"\ufeff" + on:                         1,
+		`{"extends": "../on.json"}`:           1,
+		`{"extends": "@shop/config"}`:         1,
+		`{"extends": "@shop/config/nest"}`:    1,
+		`{"extends": ["../off", "../on"]}`:    1,
+		`{"extends": ["../on", "../off"]}`:    0,
+		`{"extends": ["./tsconfig", "none"]}`: 0,
+		`{/* "extends": "../on" */}`:          0,
+	} {
+		root := write(t, t.TempDir(), map[string]string{
+			"app/tsconfig.json": settings,
+			"on.json":           on,
+			"off.json":          `{"extends": "./on", "compilerOptions": {"emitDecoratorMetadata": false}}`,
+
+			"node_modules/@shop/config/tsconfig.json": `{"extends": "./nest.json"}`,
+			"node_modules/@shop/config/nest.json":     on,
+		})
+		w := &workspace{project: filepath.Join(root, "app")}
+		if got := (&bundle{entry: "main.ts", export: ".handler"}).ignored(w); len(got) != want {
+			t.Errorf("%s: warnings %q, want %d", settings, got, want)
+		}
+	}
+}
