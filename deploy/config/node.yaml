@@ -18,6 +18,8 @@ http:             # metrics and health checks
 # untrusted_tenants: true
 # Devices for functions that request an accelerator (default: all GPUs).
 # accelerator_devices: [/dev/nvidia1, /dev/nvidiactl, /dev/nvidia-uvm*]
+# The driver's files, for images that request one: see "GPUs" in docs/guides/nodes.md.
+# accelerator_files: [/usr/lib/*/libcuda.so*, /usr/lib/*/libnvidia-*.so*]
 # Extra paths that isolated functions of all tenants can read.
 # shared_paths: [/opt/google/chrome, /etc/krb5.conf]
 # Run all process functions in gVisor: see docs/guides/nodes.md.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -34,5 +35,42 @@ func TestGVisorExcludesAnAccelerator(t *testing.T) {
 	c.Node.Node.Accelerator = "gpu-a100"
 	if err := c.Validate(); !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "gvisor") {
 		t.Errorf("with an accelerator: %v", err)
+	}
+}
+
+func TestAcceleratorFilesReachTheRuntime(t *testing.T) {
+	c := DefaultNodeConfig()
+	c.AcceleratorFiles = []string{"libcuda.so.1"}
+	if got := c.process(nil).AcceleratorFiles; !slices.Equal(got, c.AcceleratorFiles) {
+		t.Errorf("the runtime gets %v", got)
+	}
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "accelerator_files") {
+		t.Errorf("a relative path: %v", err)
+	}
+}
+
+func TestAcceleratorRemarks(t *testing.T) {
+	rebooted := fstest.MapFS{"proc/driver/nvidia/version": {}}
+	ready := fstest.MapFS{"proc/driver/nvidia/version": {}, "dev/nvidia-uvm": {}}
+	for _, c := range []struct {
+		accelerator, isolation string
+		root                   fstest.MapFS
+		want                   string
+	}{
+		{"gpu", "landlock,cgroup", ready, "Landlock denies"},
+		{"gpu", "users", rebooted, "without /dev/nvidia-uvm"},
+		{"gpu", "namespaces", ready, ""},
+		{"gpu", "users", fstest.MapFS{"dev/kfd": {}}, ""},
+		{"", "landlock", rebooted, ""},
+	} {
+		var cfg NodeConfig
+		cfg.Node.Node.Accelerator = c.accelerator
+		got := ""
+		for _, r := range cfg.acceleratorRemarks(c.isolation, c.root) {
+			got += r.Problem
+		}
+		if !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%+v: got %q", c, got)
+		}
 	}
 }

@@ -279,6 +279,7 @@ type NodeConfig struct {
 	Servers []string `koanf:"-"`
 	// AcceleratorDevices is process.Config.AcceleratorDevices. Narrow it to run one node per GPU on a machine.
 	AcceleratorDevices []string `koanf:"accelerator_devices" doc:"devices for functions that request an accelerator"`
+	AcceleratorFiles   []string `koanf:"accelerator_files" doc:"driver files for images that request an accelerator"`
 	// SharedPaths is process.Config.SharedPaths.
 	SharedPaths []string `koanf:"shared_paths" doc:"paths or globs that isolated functions can read; not for images"`
 	// GVisor is process.Config.GVisor.
@@ -304,7 +305,7 @@ func (c *NodeConfig) Validate() error {
 	v.Add(checkSite(c.Site), c.Log.validate(), checkNATS(&c.NATS), c.Store.validate(), c.HTTP.validate(),
 		c.HTTP.noLinger(), c.Node.Validate(), c.Attach.Validate(),
 		process.CheckPaths("accelerator_devices", c.AcceleratorDevices), process.CheckPaths("shared_paths", c.SharedPaths))
-	v.Add(invalid("s3_stores", CheckS3Stores(c.S3Stores)))
+	v.Add(process.CheckPaths("accelerator_files", c.AcceleratorFiles), invalid("s3_stores", CheckS3Stores(c.S3Stores)))
 	v.Require(c.GVisor == "" || c.Node.Node.Accelerator == "" || c.Attach.Enabled(),
 		"gvisor: functions get no devices there; remove it or node.node.accelerator")
 	v.Require(c.CompileWorkers >= 1, "compile_workers %d: want at least 1", c.CompileWorkers)
@@ -330,6 +331,7 @@ func (c *NodeConfig) process(log *slog.Logger) process.Config {
 	p.Dir, p.Log = filepath.Join(c.Node.Dir, "process"), log
 	p.Restrictions = c.restrictions()
 	p.Closed, p.AcceleratorDevices, p.SharedPaths = c.closed(), c.AcceleratorDevices, c.SharedPaths
+	p.AcceleratorFiles = c.AcceleratorFiles
 	p.GVisor = c.GVisor
 	return p
 }

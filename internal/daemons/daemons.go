@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -391,6 +393,25 @@ func derivedClass(accelerator string) string {
 	return hwclass.Derive(string(cpuinfo), accelerator, process.Cores())
 }
 
+// acceleratorRemarks says what keeps CUDA from starting on a node. It is only advice, since functions may not use CUDA.
+func (c *NodeConfig) acceleratorRemarks(isolation string, root fs.FS) (out []wire.Remark) {
+	if c.Node.Node.Accelerator == "" {
+		return nil
+	}
+	advise := func(problem, fix string) { out = append(out, wire.Remark{Advice: true, Problem: problem, Fix: fix}) }
+	if strings.HasPrefix(isolation, api.IsolationLandlock) {
+		advise("Landlock denies a write to /proc that CUDA needs with NVIDIA's drivers from 570 on",
+			`Let the node create namespaces, or give its pool another profile. See "GPUs" in docs/guides/nodes.md.`)
+	}
+	_, driverErr := fs.Stat(root, "proc/driver/nvidia")
+	_, deviceErr := fs.Stat(root, "dev/nvidia-uvm")
+	if driverErr == nil && deviceErr != nil {
+		advise("started without /dev/nvidia-uvm, which CUDA needs and functions cannot create",
+			`Run "nvidia-modprobe -u -c=0" as root before the node starts. See "GPUs" in docs/guides/nodes.md.`)
+	}
+	return out
+}
+
 // startRuntimes sets up the runtimes of a node that runs functions, and adds them to deps.
 func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 	pc := cfg.process(n.log)
@@ -400,7 +421,7 @@ func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 		return err
 	}
 	n.runtimes = append(n.runtimes, p)
-	n.conn.health.Static = health.SandboxRemarks(p)
+	n.conn.health.Static = append(health.SandboxRemarks(p), cfg.acceleratorRemarks(p.Isolation(), os.DirFS("/"))...)
 	p.Prestart("python3") // takes little memory, and the first call of many functions needs it
 	deps.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p}
 	deps.Deny, deps.S3Stores = p.DenyModelServers, cfg.S3Stores

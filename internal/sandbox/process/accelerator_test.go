@@ -1,6 +1,7 @@
 package process_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -72,6 +73,32 @@ func TestImagesGetGPUsOnRequest(t *testing.T) {
 	fn, file := container(t, usesGPUs(dev), shell(t))
 	t.Cleanup(func() { r.Forget(fn.Artifact) })
 	for accelerator, want := range gpusFor {
+		fn.Needs.Accelerator = accelerator
+		if got := output(t, r, fn, file); got != want {
+			t.Errorf("accelerator %q: got %q, want %q", accelerator, got, want)
+		}
+	}
+}
+
+// A driver's library is a link to a file that has the version in its name.
+func TestImagesReadTheDriversFilesOnRequest(t *testing.T) {
+	t.Parallel()
+	needs(t, api.RunsImage)
+	dir := privateDir(t)
+	library := dir + "/libgpu.so.570"
+	err := errors.Join(os.WriteFile(library, []byte("driver\n"), 0o666), os.Chmod(library, 0o666),
+		os.Symlink(library, dir+"/libgpu.so.1"), os.WriteFile(dir+"/shared", []byte("shared\n"), 0o644))
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := newRuntime(t, func(c *process.Config) {
+		c.AcceleratorFiles = []string{dir + "/*.so.1", dir + "/missing"}
+		c.SharedPaths = []string{dir + "/shared"}
+	})
+	fn, file := container(t, `for f in `+dir+`/*; do
+		(read line <$f && echo $line && echo >>$f && echo writable) 2>/dev/null; done`, shell(t))
+	t.Cleanup(func() { r.Forget(fn.Artifact) })
+	for accelerator, want := range map[string]string{"": "", "gpu": "driver\n"} {
 		fn.Needs.Accelerator = accelerator
 		if got := output(t, r, fn, file); got != want {
 			t.Errorf("accelerator %q: got %q, want %q", accelerator, got, want)

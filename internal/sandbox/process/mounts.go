@@ -161,7 +161,7 @@ func (b *box) launch(cmd *exec.Cmd) (*launch.Init, error) {
 		Mounts: slices.Concat(deviceMounts(), systemMounts(b.rt.cfg.SharedPaths), b.programMounts()),
 	}
 	if b.prog.Image != nil {
-		s.Mounts, s.Path, s.Dir = imageMounts(), cmd.Path, cmd.Dir
+		s.Mounts, s.Path, s.Dir = b.imageMounts(), cmd.Path, cmd.Dir
 		s.ImageDir, s.Image = b.rt.store.Dir(), b.prog.ImageLayers
 		s.ImageUser, s.Volumes = b.prog.Image.User, slices.Sorted(maps.Keys(b.prog.Image.Volumes))
 	}

@@ -70,6 +70,8 @@ type Config struct {
 	// AcceleratorDevices are the device files and directories that an isolated function gets, writable, if it asks for an
 	// accelerator: absolute paths or patterns (default: all GPUs). Those that do not exist are ignored.
 	AcceleratorDevices []string
+	// AcceleratorFiles are the driver's files, which an image gets read-only with those devices: paths or patterns.
+	AcceleratorFiles []string
 	// SharedPaths are files and directories that isolated functions can read, besides the node's programs: absolute
 	// paths or patterns. Images do not get them. Those that do not exist are ignored.
 	SharedPaths []string
@@ -90,6 +92,7 @@ func DefaultConfig() Config {
 func (c Config) Validate() error {
 	var v api.Validator
 	v.Add(CheckPaths("accelerator_devices", c.AcceleratorDevices), CheckPaths("shared_paths", c.SharedPaths))
+	v.Add(CheckPaths("accelerator_files", c.AcceleratorFiles))
 	v.Require(c.Dir != "", "no directory")
 	v.Require(c.Log != nil, "no logger")
 	v.Require(c.StopGrace >= 0 && c.StopGrace <= time.Minute, "stop grace %v: want 0-1m", c.StopGrace)

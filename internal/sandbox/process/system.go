@@ -39,7 +39,7 @@ var systemPaths = []string{
 // devices are those that every isolated function can use. For GPUs see acceleratorMounts.
 var devices = []string{"/dev/full", "/dev/null", "/dev/random", "/dev/tty", "/dev/urandom", "/dev/zero"}
 
-// CheckPaths validates a setting with paths of the machine: Config.AcceleratorDevices or Config.SharedPaths.
+// CheckPaths validates a setting with paths of the machine, such as Config.SharedPaths.
 func CheckPaths(setting string, patterns []string) error {
 	var v api.Validator
 	for _, p := range patterns {
@@ -68,9 +68,13 @@ func systemMounts(extra []string) []prepare.Mount {
 }
 
 // imageMounts returns what a sandbox with an image sees of the machine.
-func imageMounts() []prepare.Mount {
+func (b *box) imageMounts() []prepare.Mount {
+	paths := []string{"/sys", "/etc/hosts", "/etc/resolv.conf"}
+	if b.fn.Needs.Accelerator != "" {
+		paths = append(paths, b.rt.cfg.AcceleratorFiles...)
+	}
 	mounts := deviceMounts()
-	for _, file := range existing("/sys", "/etc/hosts", "/etc/resolv.conf") {
+	for _, file := range existing(paths...) {
 		mounts = append(mounts, prepare.Mount{From: file, To: file})
 	}
 	return mounts
