@@ -21,7 +21,7 @@ type Stage struct {
 	Copying bool `json:"copying,omitempty"`
 	// Home, with StageSkipped: this sibling will get the version's calls, and should start it.
 	Home string `json:"home,omitempty"`
-	// Warning says why a sandbox counts as started without proof.
+	// Warning says why calls may fail in a sandbox that counts as started.
 	Warning string `json:"warning,omitempty"`
 	// Reason says why it failed or was skipped. Node is where it failed, and Output what it printed last.
 	Reason string `json:"reason,omitempty"`

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -74,6 +75,25 @@ func TestOtherFunctionsAreCheckedIfTheyReplaceAVersion(t *testing.T) {
 	for _, want := range []int{0, 3} {
 		if _, errs, code := asTenant(t, "check", "deploy", "script", filepath.Join(dir, "broken")); code != want {
 			t.Fatalf("exit code %d, want %d: %s", code, want, errs)
+		}
+	}
+}
+
+func TestStartCheckWarnsOfNearlyFullMemory(t *testing.T) {
+	t.Parallel()
+	needtest.Programs(t, "python3")
+	dir := t.TempDir()
+	writeSources(t, dir, map[string]string{"app.py": `
+def used_mb() -> int:
+    with open("/proc/self/status") as status:
+        return int(status.read().split("RssAnon:")[1].split()[0]) >> 10
+model = b"x" * (110 - used_mb() << 20)
+def handler(event: object, context: object) -> None: pass
+`})
+	for _, memory := range []string{"256", "128"} {
+		_, errs, code := asTenant(t, "full", "deploy", "model", dir, "--memory", memory)
+		if code != 0 || strings.Contains(errs, "before its first call") != (memory == "128") {
+			t.Errorf("%s MB: exit code %d: %s", memory, code, errs)
 		}
 	}
 }

@@ -111,7 +111,7 @@ type Event struct {
 	Took, Body time.Duration
 	FirstByte  time.Duration // the part of Took until the response began
 	Watched    time.Duration // how long a start check observed a server that was up; no part of its start
-	Warning    string        // why a start check has passed without proof
+	Warning    string        // why calls may fail although a start check has passed
 	Check      bool
 	// Sums: the leader wants a checksum of the cache in reports, not a list. The simulator's leaders do not.
 	Sums bool

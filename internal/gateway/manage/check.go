@@ -253,7 +253,7 @@ func (c *startCheck) untested() []string {
 	warnings := warnOfZones("the new version does not start", failures)
 	for _, zone := range slices.Sorted(maps.Keys(c.views)) {
 		if why := c.views[zone].Warning; why != "" {
-			warnings = append(warnings, fmt.Sprintf("the new version was not fully tested in zone %s: %s", zone, why))
+			warnings = append(warnings, fmt.Sprintf("the new version may fail calls in zone %s: %s", zone, why))
 			break
 		}
 	}

@@ -80,9 +80,6 @@ func (s *sandboxes) start(id uint64, run *wire.Run) {
 			ev.Took = usage.CPUTime
 		}
 		if err == nil && run.Staged && fn.Web != nil {
-			if server, ok := sb.(sandbox.Server); ok && server.Overdue() {
-				ev.Warning = "its server had opened its port, but accepted no connection in time"
-			}
 			upAt := time.Now()
 			err = settle(s.loop.ctx, sb, run.FastCheck)
 			ev.Watched = time.Since(upAt)
@@ -90,6 +87,9 @@ func (s *sandboxes) start(id uint64, run *wire.Run) {
 				s.terminate(b, sb) // which delivers its last output
 				sb = nil
 			}
+		}
+		if err == nil && run.Staged {
+			ev.Warning = startWarning(sb, fn.MemoryMB)
 		}
 		if text := b.output.endStart(err != nil); err != nil {
 			ev.Err, ev.Result = b.mask.text(err.Error()), text

@@ -18,6 +18,8 @@ const (
 	settleInterval = 50 * time.Millisecond
 	// settleTimeout limits the wait for that. A server that still computes then counts as started.
 	settleTimeout = 10 * time.Second
+	// nearlyFullPercent of a function's memory, if its start takes that much, leaves too little for calls.
+	nearlyFullPercent = 75
 )
 
 // settle waits until a staged web server has finished its start, and fails if it exits. Some servers accept
@@ -50,4 +52,18 @@ func settle(ctx context.Context, sb sandbox.Sandbox, fast bool) error {
 		}
 	}
 	return nil
+}
+
+// startWarning says why calls may fail in a sandbox that has passed its start check, or is empty.
+func startWarning(sb sandbox.Sandbox, limitMB int) string {
+	if server, ok := sb.(sandbox.Server); ok && server.Overdue() {
+		return "its server had opened its port, but accepted no connection in time"
+	}
+	if m, ok := sb.(sandbox.Metered); ok {
+		usage, _ := m.Usage() // zero if it has exited
+		if usedMB := megabytes(usage.Memory); 100*usedMB > nearlyFullPercent*limitMB {
+			return fmt.Sprintf("it uses %d of %d MB before its first call: raise --memory", usedMB, limitMB)
+		}
+	}
+	return ""
 }
