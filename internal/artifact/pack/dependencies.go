@@ -68,16 +68,15 @@ func hasFiles(dir string) (found bool) {
 
 // statefulLibrary returns Artifact.Stateful for the libraries of a web server.
 func statefulLibrary(names map[string]*zip.File) string {
-	if names["node_modules/socket.io/package.json"] != nil || names["socketio/__init__.py"] != nil {
+	has := func(name string) bool { return names[name] != nil }
+	switch {
+	case has("gradio/__init__.py"):
+		return "Gradio's queue and sessions"
+	case has("node_modules/socket.io/package.json"), has("socketio/__init__.py"):
 		return "socket.io's long polling, and its rooms without an adapter,"
-	}
-	for _, name := range []string{
-		"node_modules/@modelcontextprotocol/sdk/package.json", "node_modules/@modelcontextprotocol/server/package.json",
-		"mcp/server/__init__.py",
-	} {
-		if names[name] != nil {
-			return "MCP sessions, unless the server is stateless,"
-		}
+	case has("node_modules/@modelcontextprotocol/sdk/package.json"),
+		has("node_modules/@modelcontextprotocol/server/package.json"), has("mcp/server/__init__.py"):
+		return "MCP sessions, unless the server is stateless,"
 	}
 	return ""
 }
