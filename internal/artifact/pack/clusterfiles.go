@@ -44,8 +44,8 @@ var authorityName = regexp.MustCompile(`Rubato (?:cluster|site \S+) authority`)
 
 // holdsServers recognizes the data of "rubato up", and that of the servers of "rubato site".
 func holdsServers(dir string, entries []fs.DirEntry) bool {
-	return has(entries, "nats") && exists(filepath.Join(dir, "nats", "jetstream")) &&
-		exists(filepath.Join(dir, "etcd", "member"))
+	return has(entries, "nats") && Exists(filepath.Join(dir, "nats", "jetstream")) &&
+		Exists(filepath.Join(dir, "etcd", "member"))
 }
 
 // holdsState recognizes the data of one daemon: a node, a scheduler, a coordinator, or NATS.
@@ -60,7 +60,7 @@ func holdsState(dir string, entries []fs.DirEntry) bool {
 	case has(entries, "jetstream"):
 		accounts, _ := os.ReadDir(filepath.Join(dir, "jetstream"))
 		return slices.ContainsFunc(accounts, func(account fs.DirEntry) bool {
-			return exists(filepath.Join(dir, "jetstream", account.Name(), "streams", "OBJ_rubato_objects"))
+			return Exists(filepath.Join(dir, "jetstream", account.Name(), "streams", "OBJ_rubato_objects"))
 		})
 	}
 	return false

@@ -55,7 +55,7 @@ func (a *Artifact) warnConfidential() {
 	}
 	if len(found) > 0 {
 		a.warn("uploading files that may hold secrets, and are stored unencrypted: %s. List them in %s, and use "+
-			"rubato secret set", abridged(found), ignoreFile)
+			"rubato secret set", Abridged(found), ignoreFile)
 	}
 }
 
@@ -85,7 +85,7 @@ func isConfidential(f *zip.File) bool {
 
 // hasLogin reports whether a line matches. Lock files and text files can be large, so it skips most lines.
 func hasLogin(content []byte, login *regexp.Regexp) bool {
-	content, _, _ = transform.Bytes(unicode.BOMOverride(transform.Nop), content) // PowerShell writes UTF-16
+	content = AsUTF8(content)
 	for line := range bytes.Lines(content) {
 		has := func(s string) bool { return bytes.Contains(line, []byte(s)) }
 		if (has("@") && has("://") || has("_auth") || has("_password") || has("npmAuth")) && login.Match(line) {
@@ -95,11 +95,17 @@ func hasLogin(content []byte, login *regexp.Regexp) bool {
 	return false
 }
 
-// abridged lists the first few names.
-func abridged(names []string) string {
+// Abridged lists the first few names.
+func Abridged(names []string) string {
 	const most = 5
 	if len(names) > most {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 	}
 	return strings.Join(names, ", ")
+}
+
+// AsUTF8 decodes text by its byte order mark, if it has one. PowerShell writes UTF-16.
+func AsUTF8(content []byte) []byte {
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // a parser rejects what remains
+	return text
 }

@@ -49,12 +49,12 @@ func (a *Artifact) zipListed(l *listing, dir string) error {
 		return fmt.Errorf("%s has no files, or all are ignored", dir)
 	}
 	if len(l.excluded) > 0 {
-		a.warn("left out keys and data of a Rubato cluster: %s", abridged(l.excluded))
+		a.warn("left out keys and data of a Rubato cluster: %s", Abridged(l.excluded))
 		a.warnBrokenLinks(l)
 	}
 	if len(l.crlf) > 0 {
 		a.warn("Linux cannot start scripts with CRLF line endings: %s. Convert them to LF; for Git, set eol=lf in "+
-			".gitattributes", abridged(l.crlf))
+			".gitattributes", Abridged(l.crlf))
 	}
 	a.warnCopies(l)
 	err := z.Close()

@@ -44,7 +44,7 @@ func findNextBuild(dir string) (b nextBuild, ok bool) {
 	if !isOutput && !startsWithNext(project) {
 		return b, false
 	}
-	return b, exists(filepath.Join(b.output(), b.app, "server.js"))
+	return b, Exists(filepath.Join(b.output(), b.app, "server.js"))
 }
 
 // startsWithNext reports whether a project leaves its start to Next.js, and has no custom server.
@@ -52,11 +52,12 @@ func startsWithNext(project string) bool {
 	// Without this file, there is no other start.
 	text, _ := ReadFile(filepath.Join(project, "package.json"), api.MaxArtifactBytes)
 	start := startScript(text)
-	return !exists(filepath.Join(project, "Procfile")) &&
+	return !Exists(filepath.Join(project, "Procfile")) &&
 		(start == "" || strings.HasPrefix(start, "next start") || strings.Contains(start, ".next/standalone"))
 }
 
-func exists(file string) bool {
+// Exists reports whether there is a file or a directory at a path.
+func Exists(file string) bool {
 	_, err := os.Stat(file)
 	return err == nil
 }
@@ -65,20 +66,20 @@ func (b nextBuild) output() string { return filepath.Join(b.project, ".next", "s
 
 // runs reports whether deploying dir with a command means the output. Another command may need the whole project.
 func (b nextBuild) runs(dir, command string) bool {
-	return command == "" || command == nextCommand(b.app) || !exists(filepath.Join(dir, ".next", "standalone"))
+	return command == "" || command == nextCommand(b.app) || !Exists(filepath.Join(dir, ".next", "standalone"))
 }
 
 // zipNext packs the output with the static files, which Next.js leaves outside for a CDN. The project's ignoreFile
 // applies to it, since Next.js copies files such as .env.
 func (a *Artifact) zipNext(b nextBuild, l *listing) error {
-	if exists(filepath.Join(b.project, ignoreFile)) {
+	if Exists(filepath.Join(b.project, ignoreFile)) {
 		if err := l.readPatterns(tree{b.project, strings.TrimPrefix(path.Clean("/"+b.app), "/")}); err != nil {
 			return err
 		}
 	}
 	trees := []tree{{dir: b.output()}}
 	for _, assets := range []string{".next/static", "public"} {
-		if from := filepath.Join(b.project, assets); exists(from) {
+		if from := filepath.Join(b.project, assets); Exists(from) {
 			trees = append(trees, tree{from, path.Join(b.app, assets)})
 		}
 	}

@@ -42,7 +42,7 @@ func (a *Artifact) warnCopies(l *listing) {
 		}
 	}
 	if len(found) > 0 {
-		a.warn("uploading copies of files that are left out: %s. Delete them, or list them in %s", abridged(found),
+		a.warn("uploading copies of files that are left out: %s. Delete them, or list them in %s", Abridged(found),
 			ignoreFile)
 	}
 }
@@ -65,7 +65,7 @@ func (a *Artifact) warnOuterPatterns(l *listing, dir string) {
 		}
 		if len(found) > 0 {
 			a.warn("uploading %s: %s does not apply, since it is above the packed directory. List them in %s",
-				abridged(found), file, filepath.Join(dir, ignoreFile))
+				Abridged(found), file, filepath.Join(dir, ignoreFile))
 		}
 	}
 }

@@ -10,8 +10,6 @@ import (
 	"slices"
 
 	"github.com/BurntSushi/toml"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 )
 
 // WranglerFiles configure a Cloudflare Worker. The first that exists counts.
@@ -46,7 +44,7 @@ func UnmarshalJSONC(text []byte, v any) error {
 
 // ParseWrangler parses TOML or JSON with comments, as the name says.
 func ParseWrangler(name string, content []byte) (*Wrangler, error) {
-	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // the parser rejects what remains
+	text := AsUTF8(content)
 	unmarshal := toml.Unmarshal
 	if path.Ext(name) != ".toml" {
 		unmarshal = UnmarshalJSONC

@@ -132,7 +132,7 @@ func (b *Build) errUnclear(err error) error {
 // staticSite returns the directory of a project that has its home page, or "".
 func staticSite(project string) string {
 	for _, dir := range []string{"dist", "build", "out", "_site", "."} {
-		if exists(filepath.Join(project, dir, "index.html")) {
+		if pack.Exists(filepath.Join(project, dir, "index.html")) {
 			return dir
 		}
 	}

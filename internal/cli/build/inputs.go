@@ -1,7 +1,6 @@
 package build
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,7 +22,7 @@ func Inputs(p *setting.Patch) (inputs []pack.Selection) {
 	}
 	add("", nil, slices.Concat(p.Layers, p.EnvFiles)...)
 	if image := p.Image; filepath.IsAbs(image) { // not in a registry
-		if i := strings.IndexByte(image[len(filepath.VolumeName(image)):], ':'); i >= 0 && !exists(image) { // PATH:TAG
+		if i := strings.IndexByte(image[len(filepath.VolumeName(image)):], ':'); i >= 0 && !pack.Exists(image) { // PATH:TAG
 			image = image[:len(filepath.VolumeName(image))+i]
 		}
 		add("", nil, image)
@@ -46,10 +45,5 @@ func Inputs(p *setting.Patch) (inputs []pack.Selection) {
 // isInstalled matches the packages that an installation replaces.
 func isInstalled(file string, _ bool) bool {
 	name := filepath.Base(file)
-	return name == ".venv" || name == "node_modules" && exists(filepath.Join(filepath.Dir(file), "package.json"))
-}
-
-func exists(file string) bool {
-	_, err := os.Stat(file)
-	return err == nil
+	return name == ".venv" || name == "node_modules" && pack.Exists(filepath.Join(filepath.Dir(file), "package.json"))
 }

@@ -1,7 +1,6 @@
 package compile
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -210,7 +209,7 @@ func emitsMetadata(file string, seen map[string]bool) *bool {
 		CompilerOptions struct{ EmitDecoratorMetadata *bool }
 	}
 	text, _ := pack.ReadFile(file, maxTextBytes) // it is optional
-	if err := pack.UnmarshalJSONC(bytes.TrimPrefix(text, []byte("\ufeff")), &c); err != nil || seen[file] {
+	if err := pack.UnmarshalJSONC(pack.AsUTF8(text), &c); err != nil || seen[file] {
 		return nil
 	}
 	seen[file] = true

@@ -1,7 +1,6 @@
 package compile
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,7 +31,7 @@ type nodePackage struct {
 // readPackage leaves an invalid file to the package manager, which says what is wrong with it.
 func readPackage(dir string) (p nodePackage) {
 	if text, err := pack.ReadFile(filepath.Join(dir, packageJSON), maxTextBytes); err == nil {
-		_ = json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &p)
+		_ = json.Unmarshal(pack.AsUTF8(text), &p)
 		p.dir = dir
 	}
 	return p

@@ -11,9 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
@@ -30,12 +27,7 @@ func Ignored(dir string, f *api.Function) []string {
 // read returns a file as UTF-8, or nothing.
 func read(dir, name string) []byte {
 	content, _ := pack.ReadFile(filepath.Join(dir, name), maxBytes) // most projects lack it
-	return asUTF8(content)
-}
-
-func asUTF8(content []byte) []byte {
-	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // its parser rejects what remains
-	return text
+	return pack.AsUTF8(content)
 }
 
 var plainKeyRE = regexp.MustCompile(`^[\w.$-]{1,100}$`)

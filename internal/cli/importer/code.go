@@ -51,7 +51,7 @@ func (f *function) setCode() error {
 	if method == "makefile" {
 		f.notef(needed, "its Makefile is not run: if the code needs it, set build-command and build-output")
 	}
-	if !exists(f.path(dir)) {
+	if !pack.Exists(f.path(dir)) {
 		f.notef(needed, "its code is missing: there is no %s", dir)
 	}
 	return nil
@@ -98,7 +98,7 @@ func (f *function) setSource(dir, interpreter string, metadata any) error {
 	handler = path.Clean(handler)
 	module := f.path(path.Join(dir, strings.TrimSuffix(handler, path.Ext(handler))))
 	build := interpreter == pack.Node &&
-		(at(metadata, "BuildMethod") == "esbuild" || exists(module+".ts") && !exists(module+".js"))
+		(at(metadata, "BuildMethod") == "esbuild" || pack.Exists(module+".ts") && !pack.Exists(module+".js"))
 	if build {
 		handler = entryHandler(handler, asList(at(metadata, "BuildProperties", "EntryPoints")))
 		if rest := otherKeys(at(metadata, "BuildProperties"), "EntryPoints", "Minify", "Target", "Sourcemap", "Format",
@@ -151,7 +151,8 @@ func declaresDependencies(dir, interpreter string) bool {
 	}
 	// A node_modules was installed for this machine, and another checkout lacks it.
 	return p.Missing(interpreter) != "" ||
-		interpreter == pack.Node && exists(filepath.Join(dir, "node_modules")) && exists(filepath.Join(dir, "package.json"))
+		interpreter == pack.Node && pack.Exists(filepath.Join(dir, "node_modules")) &&
+			pack.Exists(filepath.Join(dir, "package.json"))
 }
 
 // setProgram is for Go, and for custom runtimes.
@@ -164,12 +165,12 @@ func (f *function) setProgram(dir string, isGo bool) error {
 	case hasGoFiles(f.path(dir)):
 		f.entry.set("path", dir)
 		f.entry.set("build", true)
-	case exists(f.path(path.Join(dir, pack.Bootstrap))) || path.Ext(dir) == ".zip":
+	case pack.Exists(f.path(path.Join(dir, pack.Bootstrap))) || path.Ext(dir) == ".zip":
 		f.entry.set("path", dir)
 		if handler := asText(f.get("Handler")); handlerRE.MatchString(handler) { // the runtime reads _HANDLER
 			f.entry.set("handler", handler)
 		}
-	case isGo && exists(f.path(named)) && !isDir(f.path(named)): // it is built
+	case isGo && pack.Exists(f.path(named)) && !isDir(f.path(named)): // it is built
 		f.entry.set("path", named)
 	case isGo:
 		f.entry.set("path", dir)

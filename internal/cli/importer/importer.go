@@ -48,7 +48,7 @@ func Find(path string) (string, error) {
 		return path, nil
 	}
 	for _, name := range sources {
-		if file := filepath.Join(path, name); exists(file) {
+		if file := filepath.Join(path, name); pack.Exists(file) {
 			return file, nil
 		}
 	}
@@ -117,11 +117,6 @@ func (a *application) translate(name string, content []byte, parameters map[stri
 		err = errTooLarge
 	}
 	return r, err
-}
-
-func exists(file string) bool {
-	_, err := os.Stat(file)
-	return err == nil
 }
 
 func isDir(path string) bool {

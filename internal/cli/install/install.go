@@ -87,15 +87,6 @@ func (j *job) warnf(format string, args ...any) {
 	j.warnings = append(j.warnings, fmt.Sprintf(format, args...))
 }
 
-// abridged lists the first few names.
-func abridged(names []string) string {
-	const most = 5
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
-}
-
 // variableRE matches the start of ${NAME}, which package managers expand.
 var variableRE = regexp.MustCompile(`\$\{(\w+)`)
 

@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
 // The package managers of Node.js, and their files.
@@ -218,7 +220,7 @@ func (n *nodeJob) nameSkipped() {
 	}
 	if len(shared) > 0 {
 		n.warnf("skipped the dependencies of the workspace's root (%s): list those that the function uses in its own "+
-			"package.json", abridged(shared))
+			"package.json", pack.Abridged(shared))
 	}
 	for _, dir := range n.dirs() {
 		if n.root == n.project.dir && !n.installs(dir) {
@@ -227,7 +229,7 @@ func (n *nodeJob) nameSkipped() {
 	}
 	if len(members) > 0 {
 		n.warnf("skipped the members of the workspace that its root does not depend on (%s): to run one, deploy its "+
-			"directory", abridged(members))
+			"directory", pack.Abridged(members))
 	}
 	n.nameSkippedScripts()
 }
@@ -345,7 +347,7 @@ func (n *nodeJob) checkLocked(before map[[2]string]bool, s stage) (warnings []st
 	if slices.Sort(added); len(added) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s is outdated or unreadable, and does not have %s: update it", n.lock, abridged(added))}
+	return []string{n.lock + " is outdated or unreadable, and does not have " + pack.Abridged(added) + ": update it"}
 }
 
 // write puts the package manager's files into a stage.

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
 // pnpmAllowListRE matches the settings that say which packages may run scripts.
@@ -114,7 +116,7 @@ func skippedHooks(manager string, names []string) (warnings []string) {
 		return nil
 	}
 	return []string{fmt.Sprintf("skipped the hooks of %s (%s): if they are needed, deploy with --install-scripts",
-		manager, abridged(names))}
+		manager, pack.Abridged(names))}
 }
 
 // editYAML sets keys of a mapping, and removes those whose value is nil. The others keep their spelling, such as a

@@ -15,9 +15,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
-
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
@@ -142,8 +139,8 @@ func readText(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text)
-	if err != nil || !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
+	text = pack.AsUTF8(text)
+	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
 		return "", fmt.Errorf("%s is neither UTF-8 nor UTF-16 with a byte order mark: save it as UTF-8", file)
 	}
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)), nil

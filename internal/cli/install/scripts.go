@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
 // ownScripts are those that package managers run for the packages of a workspace. built marks those that --build
@@ -40,11 +42,11 @@ func (n *nodeJob) nameSkippedScripts() {
 		}
 	}
 	if len(never) > 0 && !n.empty {
-		n.warnf("skipped the project's own scripts (%s)", abridged(never))
+		n.warnf("skipped the project's own scripts (%s)", pack.Abridged(never))
 	}
 	if len(unbuilt) > 0 && !n.empty {
 		n.unbuilt = fmt.Sprintf("skipped the project's own scripts (%s): if they are needed, deploy with --build",
-			abridged(unbuilt))
+			pack.Abridged(unbuilt))
 	}
 }
 
