@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os/exec"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -89,14 +91,19 @@ func TestIntegrationLeaderWithAHungDiskIsReplaced(t *testing.T) {
 	})
 }
 
-func TestIntegrationLeaderStaysIfAllDisksHang(t *testing.T) {
+func TestIntegrationLeaderStaysIfNobodyCanTakeOver(t *testing.T) {
 	t.Parallel()
-	for _, replicas := range []int{1, 3} {
-		t.Run(fmt.Sprint(replicas), func(t *testing.T) {
+	for name, replicas := range map[string]int{"alone": 1, "all disks hang": 3, "a follower is down": 3} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, disks := bedWithDisks(t, replicas)
 			polltest.NoError(t, "a first change", func() error { return <-b.commit(b.leader(), "first") })
 			leader := b.leader()
+			if name == "a follower is down" {
+				follower := b.replicas[(slices.Index(b.replicas, leader)+1)%replicas]
+				follower.Kill()
+				maps.DeleteFunc(disks, func(id string, _ func(string)) bool { return id != leader.ID() })
+			}
 			var result <-chan error
 			func() {
 				for _, run := range disks {
@@ -108,7 +115,7 @@ func TestIntegrationLeaderStaysIfAllDisksHang(t *testing.T) {
 				until := time.Now().Add(3 * leader.cfg.AnnounceInterval)
 				polltest.Until(t, "three probes", func() bool { return !leader.Leads() || time.Now().After(until) })
 				if !leader.Leads() {
-					t.Error("the leader stepped aside, although no other replica can write")
+					t.Error("the leader stepped aside, although no other replica can lead")
 				}
 			}()
 			if err := <-result; err != nil {
