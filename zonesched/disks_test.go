@@ -3,6 +3,7 @@ package zonesched
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -40,6 +41,7 @@ func TestNodeWithAFailedDiskServesFromWarmSandboxes(t *testing.T) {
 func TestNodeWithAFailedDiskStartsWhatNoOtherNodeCan(t *testing.T) {
 	for name, change := range map[string]func(*wire.Heartbeat){
 		"too small":   func(hb *wire.Heartbeat) { hb.MemMB = 10 },
+		"quarantined": func(*wire.Heartbeat) {},
 		"draining":    func(hb *wire.Heartbeat) { hb.Draining = true },
 		"also failed": func(hb *wire.Heartbeat) { hb.HealthCheck = &wire.HealthCheck{DiskFailed: true} },
 	} {
@@ -47,6 +49,11 @@ func TestNodeWithAFailedDiskStartsWhatNoOtherNodeCan(t *testing.T) {
 		other := b.report("other", 4, 0)
 		change(other)
 		b.step(&Event{Kind: EvHeartbeat, Heartbeat: other})
+		if name == "quarantined" {
+			health := &b.z.fleet.byName["other"].health
+			health.quarantined = true
+			health.avoidUntil = b.now.Add(time.Minute)
+		}
 		b.nodeWithFailedDisk("broken", 0)
 		if find(b.invoke("i", "f"), ActRun, "i") == nil {
 			t.Errorf("the other node is %s, and the call does not run", name)

@@ -35,7 +35,8 @@ func (h *health) serves() bool { return h.live && !h.draining && !h.unreachable 
 // may be busy: a wait is better than a start that fails or hangs.
 func (f *function) avoidsDisk(n *node) bool {
 	return n.health.diskFailed && f.anyServer(func(o *node) bool {
-		return !o.health.diskFailed && !o.health.suspect && o.spec.memMB >= f.leastMB() && !f.isAvoiding(o)
+		isHealthy := !o.health.diskFailed && !o.health.suspect && !o.health.silent && !o.health.quarantined
+		return isHealthy && o.spec.memMB >= f.leastMB() && !f.isAvoiding(o)
 	})
 }
 
