@@ -186,7 +186,8 @@ func (c *Cluster) CheckServers() error {
 		disagrees := serves && len(has.Servers) > 0 && !slices.Equal(planned, slices.Sorted(maps.Keys(has.Servers)))
 		if switched || renamed || disagrees {
 			return fmt.Errorf("%w: machine %s: the names of the servers have changed: undo the edit, or add --new-servers "+
-				"if all servers will start without data (see docs/guides/servers.md)", api.ErrInvalid, name)
+				"if all servers will start without data (see docs/guides/servers.md). If it never ran as a server and "+
+				"should not, delete its %s", api.ErrInvalid, name, allinone.FileAccounts)
 		}
 	}
 	return nil

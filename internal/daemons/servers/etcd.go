@@ -55,11 +55,12 @@ func (s *Servers) startEtcd(ctx context.Context, cfg Config, log *slog.Logger) e
 	for {
 		select {
 		case <-s.etcd.Server.ReadyNotify():
+			s.watcher.Go(s.watchEtcd)
 			return nil
 		case <-s.failure.gone:
 			return s.failure.err
 		case err := <-s.etcd.Err():
-			return fmt.Errorf("servers etcd: %w", err)
+			return fmt.Errorf("servers etcd: %w (%s)", err, replacedAdvice)
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-late.C:
@@ -69,6 +70,18 @@ func (s *Servers) startEtcd(ctx context.Context, cfg Config, log *slog.Logger) e
 			log.Warn("waiting for a majority of the machines with servers",
 				"machines", strings.Join(slices.Sorted(maps.Keys(cfg.Peers)), " "))
 		}
+	}
+}
+
+const replacedAdvice = "if another machine has replaced this server, keep this one off"
+
+// watchEtcd stops the machine once etcd learns that its member was removed. Otherwise a replaced server that returns
+// from a partition would run a second coordinator and NATS server with its successor's name.
+func (s *Servers) watchEtcd() {
+	select {
+	case <-s.etcd.Server.StopNotify():
+		s.failure.set("etcd", "it has stopped; "+replacedAdvice)
+	case <-s.watcher.Ctx.Done():
 	}
 }
 

@@ -12,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
 func TestOnlyChangedNamesAreRejected(t *testing.T) {
@@ -126,4 +129,30 @@ func TestReplacementNeedsTheConsentOfTheSurvivors(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRemovedServerStops(t *testing.T) {
+	t.Parallel()
+	ports := Ports{NATS: freePort(t), NATSPeers: freePort(t), Etcd: freePort(t), EtcdPeers: freePort(t)}
+	peers := map[string]string{"a": "127.0.0.1", "b": "127.0.0.2", "c": "127.0.0.3"}
+	var all [3]*Servers
+	var starting errgroup.Group
+	for i, name := range []string{"a", "b", "c"} {
+		cfg := Config{Dir: t.TempDir(), Listen: peers[name], Name: name, Peers: peers, Ports: ports}
+		starting.Go(func() (err error) {
+			all[i], err = Start(t.Context(), cfg, slog.New(slog.DiscardHandler))
+			return err
+		})
+	}
+	must(t, starting.Wait())
+	polltest.Until(t, "c is removed, and reports it", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // a proposal to a removed leader is lost
+		defer cancel()
+		_, _ = all[0].etcd.Server.RemoveMember(ctx, uint64(all[2].etcd.Server.MemberID())) // rejected at first
+		return all[2].Err() != nil
+	})
+	for _, s := range all {
+		s.Stop()
+	}
+	must(t, errors.Join(all[0].Err(), all[1].Err()))
 }

@@ -19,8 +19,6 @@ systemctl() {
     flock "$root/pid" rm "$root/pid"
   fi
   [ "$1" = restart ] || return 0
-  set -a
-  [ ! -f "$root/etc/rubato/site.env" ] || . "$root/etc/rubato/site.env"
   exec 9>"$root/pid" # locked while the daemon runs
   flock 9
   rubato site -c "$root/etc/rubato/site.yaml" --dir "$root/var/lib/rubato" >>"$root.log" 2>&1 &
