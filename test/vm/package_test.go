@@ -12,10 +12,8 @@ import (
 )
 
 func TestCompatUpgradeAndPurge(t *testing.T) {
-	old := progtest.Generated(t, "package-0.9.0", `mkdir source
-		git -C ../../.. archive 8c7343f1 | tar -x -C source
-		VERSION=0.9.0 ARCHES=amd64 KINDS=deb sh source/deploy/package/build.sh .
-		rm -r source`)
+	build := block(t, "guides/upgrades.md", "build-an-earlier-release-1")
+	old := progtest.Generated(t, "package-0.9.0", "(cd ../../..\n"+build+")\nmv ../../../bin/earlier/*.deb .")
 	current, err := currentPackage()
 	check(t, err)
 	m := boot(t)
