@@ -47,7 +47,7 @@ func withApt(t *testing.T, script string) {
 	t.Parallel()
 	needtest.Programs(t, "unattended-upgrade", "apt-ftparchive", "gpg")
 	const section = "upgrade-shops-that-nobody-can-reach-"
-	blocks := doctest.Blocks(t, "../../docs/guides/edge.md")
+	blocks := doctest.Blocks(t, "../../docs/guides/fleet.md")
 	cmd := exec.CommandContext(t.Context(), "unshare", append(own, "--mount", "bash", "-exc", aptPrelude+script)...)
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "GNUPGHOME="+t.TempDir(), "CREATE="+blocks[section+"1"],
