@@ -67,9 +67,12 @@ zones:
 		return all
 	}
 	first := experiments("a")
-	write("a figure of something else", "a", "little.svg")
+	if !strings.Contains(first["workloads.md"], "measured with Rubato ") {
+		t.Errorf("the page names no release:\n%s", first["workloads.md"])
+	}
+	write("a figure of something else", "a", "gains.svg")
 	again, other := experiments("a"), experiments("b")
-	for _, name := range []string{"workloads.md", "little.svg", "README.md", "gains.svg", "forest.svg"} {
+	for _, name := range []string{"workloads.md", "README.md", "gains.svg", "forest.svg"} {
 		if len(first[name]) < 200 || again[name] != first[name] || other[name] != first[name] {
 			t.Errorf("%s: %d bytes, then %d, in another folder %d: want the same", name, len(first[name]), len(again[name]),
 				len(other[name]))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/bench"
 	"github.com/rubato-faas/rubato/internal/sim/disasters"
 	"github.com/rubato-faas/rubato/internal/sim/experiments"
@@ -111,13 +112,9 @@ func (r *runner) run(ctx context.Context) error {
 		all[i], hashes[i] = experiments.Results{Experiment: e, Scene: s}, hash
 		r.total += 100 * r.plan.Runs(e)
 	}
-	create := func(name string) (io.WriteCloser, error) { return os.Create(filepath.Join(r.out, name)) }
 	for i := range all {
 		if err := r.experiment(ctx, &all[i], hashes[i]); err != nil {
 			return fmt.Errorf("experiment %s: %w", all[i].Name, err)
-		}
-		if err := experiments.PlotPage(&all[i], create); err != nil {
-			return err
 		}
 	}
 	if len(all) > 0 { // a single experiment does not replace the page of all
@@ -134,6 +131,7 @@ func (r *runner) run(ctx context.Context) error {
 		}); err != nil {
 			return err
 		}
+		create := func(name string) (io.WriteCloser, error) { return os.Create(filepath.Join(r.out, name)) }
 		if err := experiments.PlotSummary(all, create); err != nil {
 			return err
 		}
@@ -251,12 +249,13 @@ func readScenario(file string) (s *scenario.Scenario, hash string, err error) {
 	return s, hex.EncodeToString(h.Sum(nil)), nil
 }
 
-// write writes a page.
+// write writes a page, which ends with the version that it has measured.
 func (r *runner) write(name string, page func(io.Writer) error) error {
 	var text bytes.Buffer
 	if err := page(&text); err != nil {
 		return err
 	}
+	fmt.Fprintf(&text, "\nThese results were measured with Rubato %s.\n", ops.CurrentBuild().Version)
 	return os.WriteFile(filepath.Join(r.out, name+".md"), text.Bytes(), 0o666)
 }
 

@@ -74,6 +74,7 @@ func TestPagesAndFigures(t *testing.T) {
 		}
 		r.Cells = append(r.Cells, again)
 	}
+	p.S3 = "s3"
 	var page, summary bytes.Buffer
 	if err := errors.Join(WriteWorkloads(&page, p, []Results{r}), WriteSummary(&summary, p, []Results{r})); err != nil {
 		t.Fatal(err)
@@ -81,27 +82,24 @@ func TestPagesAndFigures(t *testing.T) {
 	for _, want := range []string{"# Small calls\n\nDoes it run?", "seeds 1001-1002",
 		"| policy | load 0.3 | load 0.6 | cold starts at 0.6 | prewarms at 0.6 | missed deadlines at 0.6 |\n",
 		"\n|---|---|---|---|---|---|\n",
-		"\n| **rubato** | ", "\n| fixed-delay=20ms | ", "(`oracle`)", "\n| 0.3 | f/b | rubato | ",
-		"](tiny.svg)",
-		"**Result.** At load 0.6, mean latency is"} {
+		"\n| **rubato** | ", "\n| fixed-delay=20ms | ", "(`oracle`)", "\n| 0.3 | f/b | rubato | "} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page lacks %q:\n%s", want, &page)
 		}
 	}
 	for _, want := range []string{"20 runs, seeds 1001-1002.", "tuned on seeds 1-1000.",
-		"\n| [Small calls](workloads.md#small-calls) | ", "## Effect of the forest"} {
+		"\n| [Small calls](workloads.md#small-calls) | ", "## Effect of the forest",
+		"## Other experiments\n\n- [Functions that read from S3]"} {
 		if !strings.Contains(summary.String(), want) {
 			t.Errorf("the summary lacks %q:\n%s", want, &summary)
 		}
 	}
 	figures := map[string]*file{}
 	create := func(name string) (io.WriteCloser, error) { figures[name] = &file{}; return figures[name], nil }
-	one := r
-	one.Experiment = &Experiment{Name: "bars", Title: "one load", Loads: r.Loads[:1]}
-	if err := errors.Join(PlotPage(&r, create), PlotPage(&one, create), PlotSummary([]Results{r}, create)); err != nil {
+	if err := PlotSummary([]Results{r}, create); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"tiny.svg", "bars.svg", "gains.svg", "forest.svg"} {
+	for _, name := range []string{"gains.svg", "forest.svg"} {
 		if f := figures[name]; f == nil || f.Len() < 1000 {
 			t.Errorf("%s was not drawn", name)
 		}
@@ -185,7 +183,6 @@ func TestTheBestAlternative(t *testing.T) {
 
 func TestWording(t *testing.T) {
 	for got, want := range map[string]string{
-		than(98.5, 100): "about the same as", than(90, 100): "10 % lower than", than(103, 100): "3 % higher than",
 		change(99.9, 100): "0 %", change(150, 100): "+50 %",
 		factorText(1.03): "3 % higher", factorText(.9): "10 % lower", factorText(1): "unchanged",
 		ms(5.84): "5.8", ms(1062.3): "1062", list([]string{"a", "b", "c"}): "a, b and c", upper("élan"): "Élan",

@@ -128,7 +128,7 @@ func WriteFederation(w io.Writer, p *Plan, all []Federation) error {
 			"caches, so no model can match the established zone, which has had traffic from the start. \"Perfect "+
 			"predictions\" is the `oracle` policy in the new zone. With swapped class names, one zone's slow class is the "+
 			"other's fast class, so the shared speeds are wrong. `make experiments` generates this page, with %s.%s",
-			p.seeds(), accounting(p.Uses))))
+			p.seeds(), accountingLink(p.Uses))))
 	for i, window := range federationWindows {
 		fmt.Fprintf(&b, "\nMean latency in the first %g s, in ms:\n\n| workload | %s |\n|---|%s\n",
 			window.Seconds(), strings.Join(variantNames[:], " | "), strings.Repeat("---|", variants))

@@ -49,7 +49,7 @@ func (e *Experiment) link() string {
 	return WorkloadsPage + ".md#" + strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(e.Title), ""), " ", "-")
 }
 
-// writeSection writes an experiment's question, setup, table, chart and result.
+// writeSection writes an experiment's question, setup and tables.
 func writeSection(b *strings.Builder, r *Results) error {
 	s, err := r.World(r.Scene)
 	if err != nil {
@@ -65,7 +65,6 @@ func writeSection(b *strings.Builder, r *Results) error {
 	fmt.Fprintf(b, "\n## %s\n\n%s\n\n%s\n\n", upper(r.Title), fill(r.Question), fill(setup))
 	writeTable(b, r)
 	writeRoutes(b, r)
-	fmt.Fprintf(b, "\n![Mean latency by policy](%s.svg)\n\n%s\n", r.Name, fill("**Result.** "+r.conclusion()))
 	return nil
 }
 
@@ -78,6 +77,14 @@ func accounting(u scenario.Uses) string {
 	}
 	return fmt.Sprintf(" Nodes have usage-based accounting (%s), as with `rubato up` and `rubato init`. Idle sandboxes "+
 		"are assumed to use %.0f %% of their declared memory, and busy ones %.0f %%.", byUseLink, 100*u.Held, 100*u.Peak)
+}
+
+// accountingLink replaces accounting on pages other than the summary.
+func accountingLink(u scenario.Uses) string {
+	if u == (scenario.Uses{}) {
+		return ""
+	}
+	return " Nodes have usage-based accounting, as in the [summary](README.md)."
 }
 
 // headline returns the experiments that the summary includes.
@@ -160,35 +167,6 @@ func writeRoutes(b *strings.Builder, r *Results) {
 	}
 }
 
-// conclusion says in two or three sentences what the table shows.
-func (r *Results) conclusion() string {
-	c := r.main()
-	ours, best, free := c.rows()[0], c.best(), c.row(leastLoaded)
-	var b strings.Builder
-	if len(r.Cells) > 1 {
-		fmt.Fprintf(&b, "At load %g, mean", c.Load)
-	} else {
-		b.WriteString("Mean")
-	}
-	fmt.Fprintf(&b, " latency is %s ms, %s with the best baseline (`%s`)", ms(ours.MeanMs),
-		than(ours.MeanMs, best.MeanMs), best.Policy)
-	switch {
-	case free == nil || best.Policy == leastLoaded:
-	case overloaded(free, &ours):
-		fmt.Fprintf(&b, "; `%s` overloads the zone", leastLoaded)
-	default:
-		fmt.Fprintf(&b, " and %s with `%s`", than(ours.MeanMs, free.MeanMs), leastLoaded)
-	}
-	fmt.Fprintf(&b, ". The p99 latency is %s ms, %s with the best baseline.", ms(ours.P99Ms),
-		than(ours.P99Ms, best.P99Ms))
-	for i := range r.Cells {
-		if l := r.Cells[i].loss(); l != "" && r.Cells[i].Load != c.Load {
-			fmt.Fprintf(&b, " At load %g: %s.", r.Cells[i].Load, l)
-		}
-	}
-	return b.String()
-}
-
 // loss says by how much Rubato is slower than the best baseline, or returns "". The p99 depends on few calls, so its
 // threshold is five times as large.
 func (c *Cell) loss() string {
@@ -256,27 +234,28 @@ func WriteSummary(w io.Writer, p *Plan, all []Results) error {
 	b.WriteString("Not all of these gains come from waiting: see\n" +
 		"[their causes](../concepts/scheduling.md#where-the-gain-comes-from).\n\n")
 	writeForest(&b, all)
-	if p.Retention != "" {
-		b.WriteString("\n## Cold starts\n\n" +
-			"[Keeping sandboxes warm](retention.md) compares the forecast with keep-alive and cache policies.\n")
-	}
-	if p.Models != "" {
-		b.WriteString("\n## Model servers\n\n" +
-			"[Model servers](models.md) compares Rubato with routers on fleets of unequal GPU machines.\n")
-	}
-	if p.S3 != "" {
-		b.WriteString("\n## S3\n\n[Functions that read from S3](s3.md) measures what placement adds to a cache.\n")
-	}
-	if p.Federation != "" {
-		b.WriteString("\n## Federation\n\n" +
-			"[Federation](federation.md) measures what a new zone gains from the shared model.\n")
-	}
-	if p.Disasters != "" {
-		fmt.Fprintf(&b, "\n## Disasters\n\n%s\n", fill("Delay scheduling has known failure modes, such as cascading "+
-			"cold starts. [Disasters](disasters.md) shows how Rubato handles them."))
-	}
+	writeOtherPages(&b, p)
 	_, err := io.WriteString(w, b.String())
 	return err
+}
+
+// writeOtherPages lists the plan's pages besides that of the workloads.
+func writeOtherPages(b *strings.Builder, p *Plan) {
+	var items []string
+	for _, page := range []struct{ dir, about string }{
+		{p.Retention, "[Keeping sandboxes warm](retention.md) compares the forecast with keep-alive and cache policies."},
+		{p.Models, "[Model servers](models.md) compares Rubato with routers on fleets of unequal GPU machines."},
+		{p.S3, "[Functions that read from S3](s3.md) measures what placement adds to a cache."},
+		{p.Federation, "[Federation](federation.md) measures what a new zone gains from the shared model."},
+		{p.Disasters, "[Disasters](disasters.md) shows how Rubato handles the known failure modes of delay scheduling."},
+	} {
+		if page.dir != "" {
+			items = append(items, page.about)
+		}
+	}
+	if len(items) > 0 {
+		fmt.Fprintf(b, "\n## Other experiments\n\n- %s\n", strings.Join(items, "\n- "))
+	}
 }
 
 // writeWhere says where Rubato is faster, where it makes no difference, and where it is slower.
@@ -369,17 +348,6 @@ func change(x, y float64) string {
 		return "0 %" // not -0
 	}
 	return fmt.Sprintf("%+.0f %%", d)
-}
-
-// than compares a time with another one in words.
-func than(x, y float64) string {
-	switch d := x/y - 1; {
-	case d > tieShare:
-		return fmt.Sprintf("%.0f %% higher than", 100*d)
-	case d < -tieShare:
-		return fmt.Sprintf("%.0f %% lower than", -100*d)
-	}
-	return "about the same as"
 }
 
 // list joins phrases as a sentence does.

@@ -5,46 +5,12 @@ import (
 	"io"
 
 	"gonum.org/v1/plot"
-	"gonum.org/v1/plot/plotter"
 
 	"github.com/rubato-faas/rubato/internal/sim/scenario"
 )
 
 // Create creates a file in the directory of the pages.
 type Create func(name string) (io.WriteCloser, error)
-
-// PlotPage draws the chart of an experiment's page: mean latency by load, or as bars if there is one load.
-func PlotPage(r *Results, create Create) error {
-	rows := r.main().rows()
-	p := plot.New()
-	p.Title.Text, p.Y.Label.Text = upper(r.Title), "mean latency, ms"
-	if len(r.Cells) == 1 {
-		var names []string
-		var values []float64
-		for _, x := range rows {
-			names, values = append(names, x.Policy), append(values, x.MeanMs)
-		}
-		if err := scenario.AddBars(p, names, scenario.Bars{Values: values}); err != nil {
-			return fmt.Errorf("plot %s: %w", r.Name, err)
-		}
-		return scenario.SavePlot(p, pageWidth, create, r.Name, "svg")
-	}
-	p.X.Label.Text, p.Legend.Top, p.Legend.Left = "load", true, true
-	for i, x := range rows {
-		if isVariant(x.Policy) {
-			continue // its line would hide Rubato's
-		}
-		var line plotter.XYs
-		for k := range r.Cells {
-			line = append(line, plotter.XY{X: r.Cells[k].Load, Y: r.Cells[k].row(x.Policy).MeanMs})
-		}
-		if err := scenario.AddLine(p, i, x.Policy, line); err != nil {
-			return fmt.Errorf("plot %s: %w", r.Name, err)
-		}
-	}
-	scenario.Logarithmic(&p.Y)
-	return scenario.SavePlot(p, pageWidth, create, r.Name, "svg")
-}
 
 const pageWidth = 24 // cm
 

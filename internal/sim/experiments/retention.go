@@ -119,7 +119,7 @@ func WriteRetention(w io.Writer, p *Plan, all []Retention) error {
 		fill(fmt.Sprintf("**Setup.** All rows have the same calls, memory and scheduling policy. Only the [choice of "+
 			"sandboxes](../evidence/baselines.md#keeping-sandboxes-warm) to evict or prewarm differs. The cold share "+
 			"is the mean over the functions, so rare ones count as much as busy ones. A warm-up is not measured. "+
-			"`make experiments` simulates this, with %s.%s", p.seeds(), accounting(p.Uses))))
+			"`make experiments` simulates this, with %s.%s", p.seeds(), accountingLink(p.Uses))))
 	for _, r := range all {
 		fmt.Fprintf(&b, "\n%s\n\n| | cold starts | prewarms | cold share |\n|---|---|---|---|\n",
 			fill(fmt.Sprintf("[Workload](../../scenarios/%s): %s.", r.File, r.About)))

@@ -72,7 +72,7 @@ func WriteS3(w io.Writer, p *Plan, all []S3Workload) error {
 			"link. A cache also keeps uploads, and each hit costs a round trip. In a pipeline, each upload starts the "+
 			"next function, and every step counts as a call. The fixed wait is the best of three, in hindsight. "+
 			"A warm-up, which fills the caches, is not measured. `make experiments` simulates this, with %s.%s", p.seeds(),
-			accounting(p.Uses))))
+			accountingLink(p.Uses))))
 	for _, c := range s3Columns {
 		fmt.Fprintf(&b, " %s |", c.title)
 	}

@@ -125,16 +125,16 @@ func distributionPlot(r *Result) (*plot.Plot, error) {
 				xy = append(xy, plotter.XY{X: x, Y: above(k)})
 			}
 		}
-		if err := AddLine(p, i, c.Policy, xy); err != nil {
+		if err := addLine(p, i, c.Policy, xy); err != nil {
 			return nil, err
 		}
 	}
-	Logarithmic(&p.X, &p.Y)
+	logarithmic(&p.X, &p.Y)
 	return p, nil
 }
 
-// Logarithmic makes axes logarithmic, after everything is drawn. It skips empty axes, because gonum would panic.
-func Logarithmic(axes ...*plot.Axis) {
+// logarithmic makes axes logarithmic, after everything is drawn. It skips empty axes, because gonum would panic.
+func logarithmic(axes ...*plot.Axis) {
 	for _, a := range axes {
 		if a.Min > 0 && a.Min <= a.Max {
 			a.Scale, a.Tick.Marker = plot.LogScale{}, plot.LogTicks{Prec: -1}
@@ -142,8 +142,8 @@ func Logarithmic(axes ...*plot.Axis) {
 	}
 }
 
-// AddLine adds the i-th line, unless it has no points.
-func AddLine(p *plot.Plot, i int, name string, xy plotter.XYs) error {
+// addLine adds the i-th line, unless it has no points.
+func addLine(p *plot.Plot, i int, name string, xy plotter.XYs) error {
 	if len(xy) == 0 {
 		return nil
 	}
