@@ -56,8 +56,12 @@ func TestTheManualQuotesTheRealDefaults(t *testing.T) {
 	}
 }
 
-// numericDefaults returns the defaults of the settings that end in key, sorted. Durations are in nanoseconds.
+// numericDefaults returns the default of the setting key, or else those of the settings that end in key, sorted.
+// Durations are in nanoseconds.
 func numericDefaults(values map[string]any, key string) (defaults []float64) {
+	if value, exact := values[key]; exact {
+		values = map[string]any{key: value}
+	}
 	for name, value := range values {
 		if !strings.HasSuffix("."+name, "."+key) {
 			continue
