@@ -20,6 +20,8 @@ const (
 	settleTimeout = 10 * time.Second
 	// nearlyFullPercent of a function's memory, if its start takes that much, leaves too little for calls.
 	nearlyFullPercent = 75
+	// ampleMB of free memory need no warning, however large the function is.
+	ampleMB = 128
 )
 
 // settle waits until a staged web server has finished its start, and fails if it exits. Some servers accept
@@ -61,7 +63,8 @@ func startWarning(sb sandbox.Sandbox, limitMB int) string {
 	}
 	if m, ok := sb.(sandbox.Metered); ok {
 		usage, _ := m.Usage() // zero if it has exited
-		if usedMB := megabytes(usage.Memory); 100*usedMB > nearlyFullPercent*limitMB {
+		usedMB := megabytes(usage.Memory)
+		if 100*usedMB > nearlyFullPercent*limitMB && limitMB-usedMB < ampleMB {
 			return fmt.Sprintf("it uses %d of %d MB before its first call: raise --memory", usedMB, limitMB)
 		}
 	}
