@@ -15,6 +15,8 @@ gpg --quick-generate-key operator ed25519 sign 2y; KEY=$(fingerprint operator)
 `+subkey+`
 gpg --export >/etc/apt/keyrings/rubato.gpg
 KEY=stranger bash -ec "$PUBLISH"; update
+bash -ec "$REPLACE"; test ! -e rubato_1+key* # KEY has not signed the repository
+bash -ec "$PUBLISH"
 bash -ec "$REPLACE"; bash -ec "$PUBLISH"; has 1+key
 package 2; bash -ec "$PUBLISH"; has 2
 trusts_one_key_forever

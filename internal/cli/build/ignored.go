@@ -35,8 +35,8 @@ func (b *Build) warnIgnored(f *api.Function) {
 		}
 	}
 	if lacksPHPSettings(f) {
-		b.warnf("PHP has no php.ini in a sandbox, so it shows visitors stack traces, which can contain secrets, and " +
-			`cannot store sessions: see "PHP" in docs/guides/web.md`)
+		b.warnf("PHP has no php.ini in an isolated sandbox, so it shows visitors stack traces, which can contain " +
+			`secrets, and cannot store sessions: see "PHP" in docs/guides/web.md`)
 	}
 	var missed []string
 	for _, name := range slices.Sorted(maps.Keys(f.Env)) {
