@@ -1,0 +1,83 @@
+#!/usr/bin/env bash
+# Measures everything that README quotes, on one commit: run.sh REVISION [PATTERN...]. Patterns such as 'real-*' select
+# some of the measurements at the end of this file.
+#
+# The whole run takes hours, so it works in a clone, where later changes of this checkout cannot reach it. A completed
+# measurement leaves its report in .cache/results/COMMIT, and is not repeated. "bench real" also saves each run there.
+set -euo pipefail
+commit=$(git rev-parse --short=8 --verify "${1:?usage: run.sh REVISION [PATTERN...]}^{commit}")
+shift
+patterns=("${@:-*}")
+root=$(git rev-parse --show-toplevel)
+results=$root/.cache/results/$commit
+export PEERS_ENV=${PEERS_ENV:-$root/.cache/peers} PEERS_RESULTS=$results/peers
+trap 'exit 130' INT TERM
+
+echo "The reports go to $results. After an interruption, run: make results REVISION=$commit"
+[ -d "$results/source" ] || git clone -q --shared "$root" "$results/source"
+cd "$results/source"
+git checkout -q --detach "$commit"
+make -s build
+
+is_selected() {
+	for pattern in "${patterns[@]}"; do
+		# shellcheck disable=SC2053
+		if [[ $1 == $pattern ]]; then return 0; fi
+	done
+	return 1
+}
+
+# measure NAME COMMAND... A failure is a result too, so NAME.failed keeps the output of each failed attempt.
+names=() selected=() failed=()
+measure() {
+	local name=$1 report=$results/$1
+	shift
+	names+=("$name")
+	is_selected "$name" || return 0
+	selected+=("$name")
+	if [ -f "$report.txt" ]; then return 0; fi
+	echo "$(date +%T) $name: $*" | tee "$report.partial"
+	if "$@" | tee -a "$report.partial"; then
+		mv "$report.partial" "$report.txt"
+	else
+		cat "$report.partial" >>"$report.failed"
+		failed+=("$name")
+	fi
+}
+
+measure edge bin/rubato bench edge --seed 11 --seeds 2
+measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s --seeds 3
+measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 61 --seeds 5 \
+	--chart "$root/docs/pictures/proxies.svg"
+measure overload bin/rubato bench proxies --only spike --seeds 3
+measure random-zones make -s random-zones ZONES=1001-1200
+for run in 1 2 3; do
+	measure "warm-call-$run" bin/rubato bench invoke --web
+	measure "zone-size-$run" bin/rubato sim run scenarios/region/one-zone.yaml --costs
+	measure "region-$run" make -s region
+done
+for scene in models objects bursts unequal hot leave; do
+	measure "peers-$scene" make -s bench-peers PEERS_FLAGS="--scenes $scene"
+done
+
+real=(bin/rubato bench real --state "$results/testbed" --redo-invalid --seed 71 --rival-seeds 5)
+slow_node=("${real[@]}" --scenes slow-node --seeds 3 --policies "rubato,averages,least-loaded")
+measure slow-node-60s "${slow_node[@]}"
+measure slow-node-15s "${slow_node[@]}" --duration 20s # the fault takes three quarters of it
+
+scenes=query,input,thumb,pipeline,infer,mix,burst,burst-default,deploy
+rivals=("${real[@]}" --seeds 5 --delays "200ms,1s,4s" --policies "rubato,fixed-delay,ch-bl")
+for scene in ${scenes//,/ }; do
+	measure "real-$scene" "${rivals[@]}" --scenes "$scene"
+	measure "real-$scene-least-loaded" "${real[@]}" --seeds 1 --policies rubato,least-loaded --scenes "$scene"
+done
+measure chart "${rivals[@]}" --scenes "$scenes" --chart "$root/docs/pictures/real.svg" # from the saved runs
+
+if [ "${#selected[@]}" -eq 0 ]; then
+	echo "No measurement matches ${patterns[*]}. These exist: ${names[*]}" >&2
+	exit 2
+fi
+if [ "${#failed[@]}" -gt 0 ]; then
+	echo "These measurements failed, and the next run repeats them: ${failed[*]}" >&2
+	exit 1
+fi
