@@ -167,7 +167,8 @@ func (c *Cluster) openHub() error {
 		if !exists(c.path(name, keyring.File)) && c.hasKey(name) && !c.schedules(name) && !slices.Contains(c.Changed, name) {
 			c.Changed = append(c.Changed, name) // for the first joined site
 		}
-		c.hub = append(c.hub, net.JoinHostPort(c.Plan.Machines[name].Address, strconv.Itoa(cmp.Or(has.Ports.Sites, SitesPort))))
+		port := strconv.Itoa(cmp.Or(has.Ports.Sites, SitesPort))
+		c.hub = append(c.hub, net.JoinHostPort(c.Plan.Machines[name].Address, port))
 	}
 	return c.machines(c.Changed, false) // NATS users from before the first site may lack permissions
 }
