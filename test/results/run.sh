@@ -66,7 +66,8 @@ measure slow-node-60s "${slow_node[@]}"
 measure slow-node-15s "${slow_node[@]}" --duration 20s # the fault takes three quarters of it
 
 scenes=query,input,thumb,pipeline,infer,mix,burst,burst-default,deploy
-rivals=("${real[@]}" --seeds 5 --delays "200ms,1s,4s" --policies "rubato,fixed-delay,ch-bl")
+# Every delay runs on all seeds. A single tuning seed can choose a poor delay by chance, which would flatter Rubato.
+rivals=("${real[@]}" --seeds 5 --policies "rubato,fixed-delay=200ms,fixed-delay=1s,fixed-delay=4s,ch-bl")
 for scene in ${scenes//,/ }; do
 	measure "real-$scene" "${rivals[@]}" --scenes "$scene"
 	measure "real-$scene-least-loaded" "${real[@]}" --seeds 1 --policies rubato,least-loaded --scenes "$scene"
