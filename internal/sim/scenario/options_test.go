@@ -26,8 +26,12 @@ zones: [{name: z, nodes: [{count: 2, slots: 2}]}]
 // ran runs a scenario until its last arrival.
 func ran(t *testing.T, text string) (*sim.World, []sim.Stats) {
 	t.Helper()
-	s := read(t, text)
-	cfg, err := s.Config(policies(t, s.Policy)[0], 1)
+	return ranWithSeed(t, read(t, text), 1)
+}
+
+func ranWithSeed(t *testing.T, s *Scenario, seed uint64) (*sim.World, []sim.Stats) {
+	t.Helper()
+	cfg, err := s.Config(policies(t, s.Policy)[0], seed)
 	if err != nil {
 		t.Fatal(err)
 	}
