@@ -43,10 +43,11 @@ func (r *Registry) revoke(ctx context.Context, lease clientv3.LeaseID) error {
 }
 
 // hedgeDelay is how long a server may take to respond before the request also goes to another one. maxHedged limits the
-// requests.
+// attempts. All requests of a client share its rotation over the servers, so several attempts in a row can reach the
+// same dead server. Ten attempts last for the 2 s in which a standby tries to depose its leader.
 const (
 	hedgeDelay = 200 * time.Millisecond
-	maxHedged  = 4
+	maxHedged  = 10
 )
 
 // hedged returns the first response to an idempotent request. The client sends each request to the next server. If the
