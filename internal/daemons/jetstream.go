@@ -54,16 +54,27 @@ func numbers(version string) (out []int) {
 // because the server may be busy. openTimeout limits all attempts together.
 const attemptTimeout = time.Second
 
+// storageRetries is how often a daemon retries when NATS reports too little storage. Daemons that start together all
+// try to create a missing stream. NATS checks its storage limit before it notices that the stream exists by now, so it
+// can reject the slower daemon, whose retry then finds the stream. One attempt creates at most two streams.
+const storageRetries = 2
+
 // openWithRetry opens something in JetStream, or creates it if it is missing. It retries f while JetStream does not
 // reply. In a cluster, a new stream does not reply before it has a leader, and earlier requests are lost.
 func openWithRetry(ctx context.Context, log *slog.Logger, what string, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
 	timeout, logged := attemptTimeout, time.Time{}
+	retriesLeft := storageRetries
 	for {
 		attempt, cancel := context.WithTimeout(ctx, timeout)
 		err := f(attempt)
 		cancel()
+		if isOutOfStorage(err) && retriesLeft > 0 {
+			retriesLeft--
+			tasks.Sleep(ctx, retryInterval)
+			continue
+		}
 		if err == nil || !isTransient(err) {
 			return err
 		}
@@ -119,6 +130,14 @@ const (
 	noPeers      jetstream.ErrorCode = 10005
 	notAvailable jetstream.ErrorCode = 10008
 )
+
+// noStorage is the error code for a stream whose maximum size exceeds what NATS has not yet reserved.
+const noStorage jetstream.ErrorCode = 10047
+
+func isOutOfStorage(err error) bool {
+	rejected, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && rejected.ErrorCode == noStorage
+}
 
 // isTransient reports whether an error means that JetStream is not ready, so that a retry may help.
 func isTransient(err error) bool {

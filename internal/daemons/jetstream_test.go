@@ -149,7 +149,8 @@ func TestRefusalsAreNotRepeated(t *testing.T) {
 		err   error
 		tries int
 	}{
-		{&jetstream.APIError{ErrorCode: 10047, Description: "insufficient storage resources available"}, 1},
+		{&jetstream.APIError{ErrorCode: 10052, Description: "invalid stream configuration"}, 1},
+		{&jetstream.APIError{ErrorCode: noStorage}, 2}, // see storageRetries
 		{&jetstream.APIError{ErrorCode: notAvailable}, 2},
 		{context.DeadlineExceeded, 2},
 		{nil, 1},
