@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/internal/objectstore/memstore"
@@ -39,16 +38,7 @@ func TestSecondSchedulerOpensAQueueThatFillsNATS(t *testing.T) {
 	cfg := asyncq.DefaultConfig()
 	cfg.MaxBytes = 1 << 20
 	cfg.MaxRecordBytes = 1 << 20
-	s := natstest.Start(t, func(o *server.Options) { o.JetStreamMaxStore = cfg.MaxBytes + cfg.MaxRecordBytes })
-	nc, err := nats.Connect(s.ClientURL())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := natstest.JetStream(t, func(o *server.Options) { o.JetStreamMaxStore = cfg.MaxBytes + cfg.MaxRecordBytes })
 	log := slog.New(slog.DiscardHandler)
 	open := func(js jetstream.JetStream, zone string) error {
 		cfg.Zone = zone

@@ -60,9 +60,9 @@ func stop(s *server.Server) {
 }
 
 // JetStream starts a server and returns a connection to it, which is closed when the test ends.
-func JetStream(t testing.TB) jetstream.JetStream {
+func JetStream(t testing.TB, options ...func(*server.Options)) jetstream.JetStream {
 	t.Helper()
-	nc, err := nats.Connect("", nats.InProcessServer(Start(t)))
+	nc, err := nats.Connect("", nats.InProcessServer(Start(t, options...)))
 	if err != nil {
 		t.Fatalf("natstest connect: %v", err)
 	}
