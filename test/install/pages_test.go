@@ -54,6 +54,7 @@ func separateDaemons(t *testing.T, install string) {
 	script = strings.Replace(script, "RB=/tmp/rb", "RB="+dir, 1) + "stop edge-n3\n"
 	// The page is for a checkout after `make build`. Here, a folder with links stands for it.
 	script = `set -e
+trap '[ $? = 0 ] || tail -n 20 "$RB"/log/*.log' EXIT
 ip link set lo up
 mkdir $RUN/bin; ln -s $ROOT/* $RUN 2>/dev/null || true; cd $RUN
 ln -s $RUBATO bin/rubato
