@@ -101,6 +101,10 @@ type Stream struct {
 	BurstFor, BurstInterval time.Duration
 	// Timer makes calls come at equal intervals, from a random start.
 	Timer bool
+	// Batch is how many calls each arrival of an open stream brings; 0 means 1.
+	Batch int
+	// Route is the index plus 1 of the route that all calls take; 0 draws each call's route by the shares.
+	Route int
 	// Callers makes the stream closed. It has the number of callers from given times on, in order. Each of them calls,
 	// waits for the result, also of an asynchronous call, pauses, and calls again.
 	Callers []Callers
@@ -355,9 +359,14 @@ func (g *generator) nextArrival(i int32) {
 
 func (g *generator) arrival(i int32) {
 	st := &g.streams[i]
-	g.submit(int32(st.Function), g.draw(st), noCaller)
+	for range max(st.Batch, 1) {
+		g.submit(int32(st.Function), g.draw(st), noCaller)
+	}
 	g.nextArrival(i)
 }
+
+// callsPerS is the mean rate of an open stream's calls.
+func (s *Stream) callsPerS() float64 { return s.PerS * float64(max(s.Batch, 1)) }
 
 func (s *Stream) drawPayload(rng *rand.Rand) int64 {
 	size := float64(s.PayloadBytes)
@@ -388,7 +397,7 @@ func (g *generator) draw(st *stream) *api.Invocation {
 		inv.Affinity = strconv.Itoa(st.rng.IntN(st.Affinity))
 	}
 	if routes := g.w.cfg.Functions[st.Function].Routes; len(routes) > 0 {
-		q := drawRequest(routes, st.rng)
+		q := drawRequest(routes, st.Route, st.rng)
 		routes[q.route-1].describe(inv, q)
 	}
 	return inv

@@ -72,6 +72,7 @@ type run struct {
 	serial   uint64
 	deadline uint32 // gen of the scheduled deadline event
 	running  bool
+	began    int64 // when the node accepted it
 }
 
 // start creates the nodes and boots them.
@@ -294,7 +295,7 @@ func (f *fleet) act(n *node, a *nodeagent.Action) {
 		r := n.run(a.ID)
 		if r == nil {
 			f.serials++
-			n.runs = append(n.runs, run{id: a.ID, serial: f.serials})
+			n.runs = append(n.runs, run{id: a.ID, serial: f.serials, began: f.loop.now})
 			r = &n.runs[len(n.runs)-1]
 		} else if r.deadline != 0 {
 			f.loop.stale++
@@ -438,6 +439,7 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 	w := work{
 		left: run, what: doExec, kernel: l.kernel, cores: l.cores(), fn: fn, serial: serial, sandbox: box,
 		crashes: u < l.hang+l.crash, cpuMs: run / n.speed[l.kernel],
+		batched:     f.cfg.Functions[fn].Spec.Batching,
 		resultBytes: f.cfg.Functions[fn].responseBytes(requestOf(call.Payload)),
 	}
 	if u >= 1-n.sick.Hang-n.sick.Fail {
@@ -452,8 +454,9 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 
 func (f *fleet) stop(n *node, a *nodeagent.Action) {
 	b := n.sandbox(a.Sandbox)
-	survives := b != nil && b.of.survivesCancel && a.Outcome == api.OutcomeCanceled
-	if r := n.run(a.ID); r != nil {
+	r := n.run(a.ID)
+	survives := b != nil && r != nil && f.loop.now-r.began < int64(b.of.survivesFor)
+	if r != nil {
 		if survives {
 			b.turns = slices.DeleteFunc(b.turns, func(t turn) bool { return t.serial == r.serial })
 		}

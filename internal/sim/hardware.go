@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"math"
+	"slices"
 
 	"github.com/rubato-faas/rubato/api/wire"
 )
@@ -34,6 +35,7 @@ type work struct {
 	done    func()  // of doS3
 
 	resultBytes int64 // of an execution
+	batched     bool  // it shares its use of the cores with the other executions in its sandbox
 
 	// Of a download: its size and start, and the order if it has one.
 	bytes float64
@@ -147,7 +149,11 @@ func (h *hardware) planCPU(n *node) {
 func (n *node) wanted() float64 {
 	w := 0.0
 	for i := range n.cpu.jobs {
-		w += cmp.Or(n.cpu.jobs[i].cores, 1)
+		job := &n.cpu.jobs[i]
+		isGuest := job.batched && slices.ContainsFunc(n.cpu.jobs[:i], func(o work) bool { return o.sandbox == job.sandbox })
+		if !isGuest {
+			w += cmp.Or(job.cores, 1)
+		}
 	}
 	return w
 }

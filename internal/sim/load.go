@@ -51,10 +51,10 @@ func (c *Config) Load() float64 {
 			if s.PayloadBytes > 0 {
 				bytes += s.drawPayload(rng)
 			}
-			sum += l.medianMs(drawRequest(l.routes, rng), bytes)
+			sum += l.medianMs(drawRequest(l.routes, s.Route, rng), bytes)
 		}
 		mean := sum / float64(draws) * math.Exp(l.spread*l.spread/2)
-		slowness, perS := c.Zones[s.Zone].slowness(l.kernel), s.PerS
+		slowness, perS := c.Zones[s.Zone].slowness(l.kernel), s.callsPerS()
 		if len(s.Callers) > 0 {
 			perS = s.maxPerS(mean*slowness, c)
 		}

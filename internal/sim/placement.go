@@ -63,7 +63,7 @@ func demands(f *fleet, zone int32) []modelDemand {
 	for i := range out {
 		d, l := &out[i], &f.truths[i]
 		for range loadDraws {
-			d.runS += l.medianMs(drawRequest(l.routes, rng), 0) / 1000 / loadDraws
+			d.runS += l.medianMs(drawRequest(l.routes, 0, rng), 0) / 1000 / loadDraws
 		}
 		// About every second call misses its conversation's state.
 		d.runS = (d.runS + l.state.Load.Seconds()/2) * math.Exp(l.spread*l.spread/2)
@@ -77,7 +77,7 @@ func demands(f *fleet, zone int32) []modelDemand {
 	}
 	for i := range f.cfg.Streams {
 		if s := &f.cfg.Streams[i]; int32(s.Zone) == zone {
-			out[s.Function].perS += s.PerS
+			out[s.Function].perS += s.callsPerS()
 		}
 	}
 	return out

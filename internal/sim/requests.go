@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -32,6 +33,10 @@ type Route struct {
 	BudgetMs int64
 	// ResponseBytes replaces that of the function.
 	ResponseBytes int64
+	// HangUp replaces that of the function; 0 keeps it.
+	HangUp time.Duration
+	// Async makes all its calls asynchronous.
+	Async bool
 }
 
 func checkRoutes(routes []Route) error {
@@ -56,6 +61,8 @@ func checkRoutes(routes []Route) error {
 			return bad("number from %v to %v: want 1 <= min <= max <= %v", r.Min, r.Max, MaxNumber)
 		case r.Run < 0 || r.PerUnit < 0 || longestMs == 0 || longestMs > ms(int64(api.MaxTimeout)):
 			return bad("run %v, per unit %v: want run times above 0, and at most %v", r.Run, r.PerUnit, api.MaxTimeout)
+		case r.HangUp > api.MaxTimeout:
+			return bad("hang_up %v: want at most %v", r.HangUp, api.MaxTimeout)
 		case r.BudgetMs < 0:
 			return bad("budget %d ms: want 0 or more", r.BudgetMs)
 		}
@@ -69,6 +76,19 @@ func (f *Function) responseBytes(q request) int64 {
 		return f.Routes[q.route-1].ResponseBytes
 	}
 	return f.ResponseBytes
+}
+
+// hangUpAfter returns when the caller of a request disconnects; 0 means never.
+func (f *Function) hangUpAfter(q request) time.Duration {
+	if q.route > 0 {
+		return cmp.Or(f.Routes[q.route-1].HangUp, f.HangUp)
+	}
+	return f.HangUp
+}
+
+// hasHangUps reports whether any of its callers disconnect.
+func (f *Function) hasHangUps() bool {
+	return f.HangUp > 0 || slices.ContainsFunc(f.Routes, func(r Route) bool { return r.HangUp > 0 })
 }
 
 // request is the ground truth of one call. Its payload carries it to the simulated node, also in another zone.
@@ -97,8 +117,9 @@ func requestOf(payload []byte) request {
 	}
 }
 
-// drawRequest draws a call's route and number. It returns the zero request if there are no routes.
-func drawRequest(routes []Route, rng *rand.Rand) (q request) {
+// drawRequest draws a call's route and number. It returns the zero request if there are no routes. fixed is
+// Stream.Route.
+func drawRequest(routes []Route, fixed int, rng *rand.Rand) (q request) {
 	if len(routes) == 0 {
 		return q
 	}
@@ -109,6 +130,7 @@ func drawRequest(routes []Route, rng *rand.Rand) (q request) {
 	for left := sum * rng.Float64(); left >= 0 && q.route < len(routes); q.route++ {
 		left -= routes[q.route].Share
 	}
+	q.route = cmp.Or(fixed, q.route)
 	if r := &routes[q.route-1]; r.Max > 0 {
 		q.number = math.Round(r.Min * math.Pow(r.Max/r.Min, rng.Float64()))
 	}
@@ -122,6 +144,7 @@ func (r *Route) describe(inv *api.Invocation, q request) {
 	if r.Max > 0 {
 		inv.Sketch.Names[0], inv.Sketch.Sizes[0] = 1, uint16(math.Round(api.SizeSteps*math.Log2(1+q.number)))
 	}
+	inv.Async = inv.Async || r.Async
 	if r.BudgetMs > 0 {
 		inv.BudgetMs = r.BudgetMs
 	}

@@ -101,7 +101,7 @@ func (s *shard) sendFunctions() {
 	marks := map[string]api.Controls{} // like all newly deployed functions
 	for i := range s.specs {
 		id, f := s.specs[i].ID(), &s.cfg.Functions[i]
-		marks[id] = api.Controls{EagerForwarding: true, ForwardFirstCalls: true, FinishAbandoned: f.HangUp > 0}
+		marks[id] = api.Controls{EagerForwarding: true, ForwardFirstCalls: true, FinishAbandoned: f.hasHangUps()}
 		if f.MaxRunning > 0 {
 			limits[id] = f.MaxRunning
 		}
@@ -291,7 +291,7 @@ func (s *shard) attempt(v *Visit, inv *api.Invocation, by origin) {
 	c := &s.calls.slots[slot]
 	c.id, c.by = inv.ID, by
 	c.visit = v
-	if wait := s.cfg.Functions[fn].HangUp; wait > 0 && !inv.Async {
+	if wait := s.cfg.Functions[fn].hangUpAfter(requestOf(inv.Payload)); wait > 0 && !inv.Async {
 		s.call(s.now+int64(wait), func() { s.hangUp(inv.ID) })
 	}
 	s.accept(c, inv)

@@ -47,19 +47,23 @@ func TestCallersInIncidents(t *testing.T) {
 	const brief, long = "{kind: stuck, at: 19s, for: 5s}", "{kind: stuck, at: 19s, for: 19s}"
 	// want has the attempts and whole seconds of the last two requests, with "!" for a failure.
 	for name, c := range map[string]struct{ function, calls, incident, want string }{
-		"nothing happens":         {"", "hang_up: 3s, attempts: 3", "", "1:0 1:0"},
-		"stuck call is released":  {"", "", brief, "1:4 1:0"},
-		"another one is stuck":    {"", "", "{kind: stuck, at: 19s, for: 5s, function: other}", "1:0 1:0"},
-		"abandoned call finishes": {"", "hang_up: 3s", brief, "!1:3 1:0"},
-		"deadline comes first":    {"", "hang_up: 9s, patience: 3s", brief, "!1:3 1:0"},
-		"handler is destroyed":    {"", "hang_up: 3s", long, "!1:3 1:2"},
-		"server survives":         {"concurrency: 4,", "hang_up: 3s", long, "!1:3 1:0"},
-		"retry succeeds":          {"concurrency: 4,", "hang_up: 3s, attempts: 3", brief, "2:4 1:0"},
-		"attempts run out":        {"concurrency: 4,", "hang_up: 3s, attempts: 2", long, "!2:6 1:0"},
-		"asynchronous call stays": {"", "hang_up: 3s, async: 1", brief, "1:4 1:0"},
-		"drain":                   {"", "hang_up: 3s, attempts: 2", "{kind: drain, at: 10s, for: 20s}", "!2:1 1:0"},
-		"node returns cold":       {"", "", "{kind: down, at: 25s, for: 5s}", "1:0 1:2"},
-		"deployment is staged":    {"first_call: 1s,", "", "{kind: deploy, at: 25s, function: f}", "1:0 1:1"},
+		"nothing happens":          {"", "hang_up: 3s, attempts: 3", "", "1:0 1:0"},
+		"stuck call is released":   {"", "", brief, "1:4 1:0"},
+		"another one is stuck":     {"", "", "{kind: stuck, at: 19s, for: 5s, function: other}", "1:0 1:0"},
+		"abandoned call finishes":  {"", "hang_up: 3s", brief, "!1:3 1:0"},
+		"deadline comes first":     {"", "hang_up: 9s, patience: 3s", brief, "!1:3 1:0"},
+		"handler is destroyed":     {"", "hang_up: 3s", long, "!1:3 1:2"},
+		"server survives":          {"concurrency: 4,", "hang_up: 3s", long, "!1:3 1:0"},
+		"server survives deadline": {"concurrency: 4,", "patience: 3s", long, "!1:3 1:0"},
+		"hung server is replaced":  {"concurrency: 4, timeout: 3s,", "", long, "!1:3 1:2"},
+		"route's callers hang up":  {"routes: [{name: a, hang_up: 3s}],", "", brief, "!1:3 1:0"},
+		"asynchronous route stays": {"routes: [{name: a, async: true}],", "hang_up: 3s", brief, "1:4 1:0"},
+		"retry succeeds":           {"concurrency: 4,", "hang_up: 3s, attempts: 3", brief, "2:4 1:0"},
+		"attempts run out":         {"concurrency: 4,", "hang_up: 3s, attempts: 2", long, "!2:6 1:0"},
+		"asynchronous call stays":  {"", "hang_up: 3s, async: 1", brief, "1:4 1:0"},
+		"drain":                    {"", "hang_up: 3s, attempts: 2", "{kind: drain, at: 10s, for: 20s}", "!2:1 1:0"},
+		"node returns cold":        {"", "", "{kind: down, at: 25s, for: 5s}", "1:0 1:2"},
+		"deployment is staged":     {"first_call: 1s,", "", "{kind: deploy, at: 25s, function: f}", "1:0 1:1"},
 	} {
 		var got []string
 		text := fmt.Sprintf(threeCalls, c.function, c.calls, c.incident)
@@ -80,6 +84,7 @@ func TestInvalidIncidents(t *testing.T) {
 	for _, gaps := range [][]any{
 		{"max_running: -1,", "", ""},
 		{"", "attempts: 11", ""},
+		{"routes: [{name: a, burst: 3}],", "", ""},
 		{"", "", "{kind: fire, for: 1s}"},
 		{"", "", "{kind: stuck}"},
 		{"", "", "{kind: deploy}"},
@@ -87,6 +92,31 @@ func TestInvalidIncidents(t *testing.T) {
 	} {
 		if _, err := Read(strings.NewReader(fmt.Sprintf(threeCalls, gaps...))); !errors.Is(err, api.ErrInvalid) {
 			t.Errorf("%q: %v", gaps, err)
+		}
+	}
+}
+
+func TestBurstOfARouteInServers(t *testing.T) {
+	const text = `
+name: burst
+duration: 100s
+functions:
+  - {name: f, run: 1ms, start: 1ms, %s,
+     routes: [{name: page, share: 1000}, {name: export, run: 1s, burst: 4, burst_every: 20s}]}
+zones: [{name: z, nodes: [{count: 1, slots: 1, cores: 1, by_use: true, accelerator: gpu, limit_accelerator: true}]}]
+`
+	for function, want := range map[string]time.Duration{
+		"concurrency: 4":                        4 * time.Second,
+		"concurrency: 4, batching: true":        time.Second,
+		"uses: {cores: 0.01}":                   time.Second,
+		"uses: {cores: 0.01}, accelerator: gpu": 4 * time.Second,
+	} {
+		var took []time.Duration
+		visit(t, fmt.Sprintf(text, function), 1, func(v *sim.Visit, _ api.Code, now time.Duration) {
+			took = append(took, (now - v.Began).Round(time.Second))
+		})
+		if len(took) != 20 || took[19] != want {
+			t.Errorf("%s: calls took %v, want %v for the last", function, took, want)
 		}
 	}
 }

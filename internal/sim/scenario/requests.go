@@ -19,6 +19,11 @@ type Route struct {
 	// Deadline is sent with each call, as the header X-Deadline-Ms.
 	Deadline Duration `yaml:"deadline"`
 	Response *Bytes   `yaml:"response"` // default: the function's
+	HangUp   Duration `yaml:"hang_up"`  // default: that of the function's calls
+	Async    bool     `yaml:"async"`
+	// Burst is how many further calls arrive at once, every BurstInterval, in each zone that has callers.
+	Burst         int      `yaml:"burst"`
+	BurstInterval Duration `yaml:"burst_every"`
 }
 
 // Number is log-uniform from Min to Max. Each unit of it takes PerUnit.
@@ -43,9 +48,31 @@ func (f *Function) routes(vary float64) (out []sim.Route) {
 			Min: r.Number.Min, Max: r.Number.Max, PerUnit: time.Duration(float64(r.Number.PerUnit) * vary),
 			BudgetMs:      (time.Duration(r.Deadline) + time.Millisecond - 1).Milliseconds(),
 			ResponseBytes: int64(valueOr(r.Response, f.Response)),
+			HangUp:        time.Duration(r.HangUp), Async: r.Async,
 		})
 	}
 	return out
+}
+
+// bursts returns a stream for each route that has bursts. Their calls are like those of usual.
+func (f *Function) bursts(usual sim.Stream) (out []sim.Stream, _ error) {
+	for i, r := range f.Routes {
+		if r.Burst == 0 && r.BurstInterval == 0 {
+			continue
+		}
+		if r.Burst < 1 || r.Burst > sim.MaxCallers || time.Duration(r.BurstInterval) < time.Second {
+			return nil, fmt.Errorf("%w: function %s, route %s: want a burst of 1-%d calls, and a burst_every of at least 1s",
+				api.ErrInvalid, f.Name, r.Name, sim.MaxCallers)
+		}
+		st := usual
+		st.Route = i + 1
+		st.Batch = r.Burst
+		st.PerS = 1 / time.Duration(r.BurstInterval).Seconds()
+		st.Timer = true
+		st.Burst = 0
+		out = append(out, st)
+	}
+	return out, nil
 }
 
 // checkKeys rejects settings that have no effect without affinity keys.
