@@ -48,7 +48,7 @@ type zone struct {
 type class struct {
 	name                             string
 	count, cores, slots, speed, mbps float64
-	unlabeled                        bool
+	unlabeled, hasGPU                bool
 }
 
 func (c *class) speedOf(waits bool) float64 {
@@ -70,6 +70,11 @@ type group struct {
 	burst, burstLength, burstInterval  float64
 	hangUp, attempts                   float64
 	waits, hasRoutes, hasLock, readsS3 bool
+
+	// Only mixed zones have these.
+	tenant            string
+	routes            []route
+	needsGPU, batches bool
 }
 
 func sum[T any](all []T, of func(*T) float64) (total float64) {
@@ -82,6 +87,9 @@ func sum[T any](all []T, of func(*T) float64) (total float64) {
 // draw returns the zone of a seed. It draws the traits once, and the rest until the run is small enough.
 func draw(seed uint64) *zone {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
+	if isMixed(seed) {
+		return drawMixed(d, seed)
+	}
 	z := &zone{seed: seed, has: map[string]bool{}, nodes: d.whole(2, 40), functions: d.whole(2, 100)}
 	if isLarge(seed) {
 		z.nodes = max(z.nodes, 12)

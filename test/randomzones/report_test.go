@@ -52,6 +52,8 @@ func (d *duel) confirm(ctx context.Context, own, other build) error {
 type verdict struct {
 	each []duel
 	best duel
+	// harms are those against another build's rule.
+	harms []harm
 }
 
 // judge compares this build's rule with the contenders of a build.
@@ -69,6 +71,12 @@ func judge(ctx context.Context, z *zone, other build, contenders []contender) (*
 		v.each = append(v.each, duel{zone: z, rival: c, own: own, other: theirs})
 	}
 	v.best = slices.MaxFunc(v.each, func(a, b duel) int { return cmp.Compare(a.ratio(), b.ratio()) })
+	if v.best.rival == rubato {
+		v.harms, err = v.best.findHarms(ctx, thisBuild, other)
+		if err != nil {
+			return nil, err
+		}
+	}
 	return v, v.best.confirm(ctx, thisBuild, other)
 }
 

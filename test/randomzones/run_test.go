@@ -42,6 +42,8 @@ var (
 type outcome struct {
 	MeanMs float64 // of the calls that have succeeded
 	Lost   float64 // the share of the others
+	// Classes has the results by function or "function/route".
+	Classes map[string]served
 }
 
 // score is the mean latency in ms. A lost call counts as 30 s, or as 100 runs if that is more: otherwise it would pay
@@ -90,7 +92,8 @@ func thisBuild(ctx context.Context, z *zone, c contender, seed uint64) (outcome,
 		return outcome{}, errors.New("broken invariant: " + v)
 	}
 	all := sim.Total(w.FunctionStats())
-	return outcome{all.TotalMs / float64(max(all.Succeeded, 1)), 1 - float64(all.Succeeded)/float64(all.Calls)}, nil
+	whole := servedOf(&all)
+	return outcome{whole.MeanMs, whole.lost(), classesOf(w, &cfg)}, nil
 }
 
 // idleCheck finds calls that wait beside an idle node for longer than their policy wants. The rivals share the zone's
@@ -137,7 +140,7 @@ func otherBuild(program, cache string) (build, error) {
 	cache = filepath.Join(cache, api.SHA256(binary))
 	return func(ctx context.Context, z *zone, c contender, seed uint64) (o outcome, _ error) {
 		text := z.yaml(!c.usesForest)
-		file := filepath.Join(cache, api.SHA256(fmt.Append(nil, text, c.policy, seed)))
+		file := filepath.Join(cache, api.SHA256(fmt.Append(nil, "classes", text, c.policy, seed)))
 		if cached, err := os.ReadFile(file); err == nil && json.Unmarshal(cached, &o) == nil {
 			return o, nil
 		}
@@ -154,7 +157,7 @@ func otherBuild(program, cache string) (build, error) {
 			return o, fmt.Errorf("%w: %s", errOtherBuild, strings.TrimSpace(stderr.String()))
 		}
 		row := all.Results[0].Rows[0]
-		o = outcome{row.MeanMs, 1 - float64(row.Succeeded)/float64(row.Calls)}
+		o = outcome{row.MeanMs, 1 - float64(row.Succeeded)/float64(row.Calls), classesOfRows(all.Results[0].Rows)}
 		encoded, err := json.Marshal(o)
 		return o, errors.Join(err, os.WriteFile(file, encoded, 0o600))
 	}, os.MkdirAll(cache, 0o700)

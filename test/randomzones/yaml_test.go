@@ -91,6 +91,10 @@ func (g *group) write(w io.Writer, name rune) {
 	line(g.firstCall > 0, "first_call: %s", ms(g.firstCall))
 	line(g.deadline > 0, "deadline: %s", ms(g.deadline))
 	line(g.hasRoutes, "routes: [{name: short, share: 9, run: %s}, {name: long, run: %s}]", ms(g.run/2), ms(g.run*5.5))
+	line(g.tenant != "", "tenant: %s", g.tenant)
+	line(g.needsGPU, "accelerator: gpu")
+	line(g.batches, "batching: true")
+	line(len(g.routes) > 0, "routes: [%s]", routesYAML(g.routes))
 	line(g.keys > 0 && !g.hasLock, "state: {keep: %g, load: %s}", g.keep, ms(g.load))
 	line(g.hasLock, "state: {keep: %g, load: %s, lock: true}", g.keep, ms(g.load))
 }
@@ -121,6 +125,11 @@ func (z *zone) writeCalls(w io.Writer, g *group, name rune) {
 
 func (z *zone) writeNodes(w io.Writer, c *class) {
 	if c.count == 0 {
+		return
+	}
+	if c.hasGPU {
+		fmt.Fprintf(w, "      - {count: %g, class: %s, cores: %g, slots: 1, memory_mb: 16384, by_use: true,\n"+
+			"         accelerator: gpu, limit_accelerator: true}\n", c.count, c.name, c.cores)
 		return
 	}
 	hidden := "link_mbps"

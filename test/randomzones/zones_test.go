@@ -67,7 +67,7 @@ const allowedLosses = 0.1
 
 func TestRandomZones(t *testing.T) {
 	first := 1e6 + rand.IntN(1e9)
-	zones := cmp.Or(*zonesFlag, soaktest.Pick("1-5", fmt.Sprint(first, "-", first+199)))
+	zones := cmp.Or(*zonesFlag, soaktest.Pick("1-5,200001", fmt.Sprint(first, "-", first+199)))
 	seeds, err := parseSeeds(zones)
 	if err != nil {
 		t.Fatal(err)
@@ -108,10 +108,14 @@ func TestRandomZones(t *testing.T) {
 	if len(verdicts) == 0 || float64(len(losses)) > allowedLosses*float64(len(verdicts)) {
 		t.Errorf("%d losses in %d zones; repeat with: make random-zones ZONES=%s", len(losses), len(verdicts), zones)
 	}
+	if *baseFlag != "" && !*rivalFlag && reportHarms(os.Stdout, verdicts) > 0 {
+		t.Error("fix each harmed class, or state the trade")
+	}
 }
 
 func TestZonesAreValidAndRepeat(t *testing.T) {
-	for seed := range uint64(100) {
+	for i := range uint64(200) {
+		seed := i/2 + i%2*firstMixed
 		text := draw(seed).yaml(false)
 		if _, err := scenario.Read(strings.NewReader(text)); err != nil || text != draw(seed).yaml(false) {
 			t.Fatalf("zone %d: %v\n%s", seed, err, text)
@@ -125,9 +129,14 @@ func TestProgramGivesTheSameOutcome(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 { // the second outcome is cached
-		v, err := judge(t.Context(), draw(1), program, []contender{rubato})
+		v, err := judge(t.Context(), draw(firstMixed), program, []contender{rubato})
 		if err != nil || math.Abs(v.best.ratio()-1) > 1e-9 {
 			t.Fatalf("got %+v, %v", v, err)
+		}
+		for name, own := range v.best.own.Classes {
+			if other := v.best.other.Classes[name]; own.String() != other.String() {
+				t.Errorf("%s: %v, but the program reports %v", name, own, other)
+			}
 		}
 	}
 }
