@@ -35,7 +35,10 @@ func (qu *queue) overLimit(now time.Time, c *call, accepted int) *rejection {
 	case c.fn.lacksHeadroom(true) && c.fn.waiting() > qu.cfg.MaxWaiting/headroomPart:
 		return qu.overloaded("%d calls of %s wait, its limit while its running calls are stuck", c.fn.waiting(), inv.Function)
 	}
-	return c.shiftRejection(now, qu.overWait(c, share), qu.tenants.byName[inv.Tenant])
+	if r := qu.overWait(c, share); r != nil && !c.skipsWaitLimits(now) {
+		return r
+	}
+	return nil
 }
 
 func (qu *queue) overloaded(format string, args ...any) *rejection {

@@ -46,26 +46,31 @@ func TestOverloadedZoneFavorsSomeNestedCalls(t *testing.T) {
 		if got := b.accepted(ids); got != favoredPerCaller {
 			t.Errorf("%d nested calls were accepted", got)
 		}
-		urgent := b.enqueue(1, "f", func(inv *api.Invocation) { inv.Priority = 9 })[0]
-		if got := []string{b.next(), b.next(), b.next()}; !slices.Equal(got, []string{urgent, ids[0], ids[1]}) {
-			t.Errorf("order %v, with the nested calls %v", got, ids)
+		if got := b.next(); got != "f1" {
+			t.Errorf("%s has overtaken the oldest visitor", got)
 		}
-		b.explains(ids[0], "first by nested call")
+		b.enqueue(2, "f")
+		b.step(&Event{Kind: EvCancel, ID: ids[0]})
 		if got := b.accepted(b.enqueue(2, "f", nested)); got != 1 {
 			t.Errorf("%d were accepted after one had completed", got)
 		}
 	}
 }
 
-func TestNestedCallsThatPileUpRejectNewCallers(t *testing.T) {
-	b := newNesting(t)
-	b.enqueue(2, "f", nestedIn("deadline", "outer"))
-	if b.accepted(b.enqueue(1, "deadline")) != 1 {
-		t.Fatal("a caller was rejected although nested calls have not waited")
-	}
-	b.after(stallWait)
-	b.enqueue(1, "f", nestedIn("deadline", "outer"))
-	if got := b.accepted(b.enqueue(rejectionsPerFavor+1, "deadline")); got != 1 {
-		t.Errorf("%d callers were accepted", got)
+func TestOnlyAServersNestedCallsAreRejectedIfTheyPileUp(t *testing.T) {
+	for web, want := range map[*api.Web]int{nil: 1, {}: 0} {
+		b := newNesting(t)
+		b.z.fleet.fns["t/deadline"].spec.Web = web
+		nested := nestedIn("deadline", "outer")
+		if b.accepted(b.enqueue(2, "f", nested)) != 2 {
+			t.Fatal("a nested call was rejected although none has waited")
+		}
+		b.after(stallWait)
+		if got := b.accepted(b.enqueue(1, "f", nested)); got != want {
+			t.Errorf("server %v: %d further nested calls were accepted", web != nil, got)
+		}
+		if b.accepted(b.enqueue(1, "deadline")) != 1 {
+			t.Error("a new call of the caller was rejected")
+		}
 	}
 }

@@ -36,7 +36,6 @@ type usage struct {
 	starts  time.Duration // sum of their start times since came; it may overflow, but differences stay right
 	given   float64       // with what it began at came, although it had used nothing
 	came    time.Time
-	nested  []*call // its waiting calls that are favored, in order of arrival; see nesting
 }
 
 // now is what the tenant has used until now. Running calls count. Otherwise a tenant with long calls would seem to

@@ -169,7 +169,7 @@ const ByProbe = "probe"
 // Freed says why a waiting call got a freed slot before others.
 type Freed struct {
 	At time.Time `json:"at"`
-	// By is the reason: match, age, order, class turn, fair share, kept node, light call or nested call.
+	// By is the reason: match, age, order, class turn, fair share, kept node or light call.
 	// Index is the call's place among calls with this reason: its response ratio with the factor for its deadline, or its
 	// age in ms. It is -1 if it was not finite and 0 if there was none. Waiting is how many calls waited.
 	By      string    `json:"by"`
