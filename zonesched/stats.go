@@ -24,6 +24,22 @@ func (e *ewma) add(x float64) {
 	}
 }
 
+// recentMax is the largest of the last 50 to 100 values, which must not be negative.
+type recentMax struct {
+	current, previous float64
+	n                 int
+}
+
+func (m *recentMax) add(x float64) {
+	if m.n == 50 {
+		*m = recentMax{previous: m.current}
+	}
+	m.current = max(m.current, x)
+	m.n++
+}
+
+func (m *recentMax) value() float64 { return max(m.current, m.previous) }
+
 // tail is the 99th percentile of the last 256 values. It is computed again after every 16 values.
 type tail struct {
 	v    float64

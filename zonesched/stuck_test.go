@@ -14,13 +14,17 @@ func TestStuckFunctionLeavesHeadroom(t *testing.T) {
 	for name, c := range map[string]struct {
 		slots, sandboxes, want      int
 		declared, alone, unmeasured bool
+		sinceSlow                   int // calls since one of a second has succeeded; 0: there was none
 		wait                        time.Duration
 	}{
-		"memory":       {slots: 32, sandboxes: 8, wait: 1500 * time.Millisecond, want: 7},
-		"slots":        {slots: 8, sandboxes: 32, declared: true, wait: 1500 * time.Millisecond, want: 7},
-		"just busy":    {slots: 8, sandboxes: 8, wait: 500 * time.Millisecond, want: 8},
-		"no neighbor":  {slots: 8, sandboxes: 8, alone: true, wait: 1500 * time.Millisecond, want: 8},
-		"not measured": {slots: 8, sandboxes: 8, unmeasured: true, wait: 1500 * time.Millisecond, want: 8},
+		"memory":        {slots: 32, sandboxes: 8, wait: 1500 * time.Millisecond, want: 7},
+		"slots":         {slots: 8, sandboxes: 32, declared: true, wait: 1500 * time.Millisecond, want: 7},
+		"just busy":     {slots: 8, sandboxes: 8, wait: 500 * time.Millisecond, want: 8},
+		"slow before":   {slots: 8, sandboxes: 8, sinceSlow: 40, wait: 1500 * time.Millisecond, want: 8},
+		"far slower":    {slots: 8, sandboxes: 8, sinceSlow: 40, wait: 5 * time.Second, want: 7},
+		"slow long ago": {slots: 8, sandboxes: 8, sinceSlow: 100, wait: 1500 * time.Millisecond, want: 7},
+		"no neighbor":   {slots: 8, sandboxes: 8, alone: true, wait: 1500 * time.Millisecond, want: 8},
+		"not measured":  {slots: 8, sandboxes: 8, unmeasured: true, wait: 1500 * time.Millisecond, want: 8},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWired(t, 1, c.sandboxes, delayOff, func(cfg *nodeagent.Config) {
@@ -33,6 +37,13 @@ func TestStuckFunctionLeavesHeadroom(t *testing.T) {
 			if !c.unmeasured {
 				w.call("")
 				w.z.fleet.fns["t/f"].newVersion = false // these starts take no time, and are not measured
+			}
+			if c.sinceSlow > 0 {
+				w.begin("slow", "key")
+				w.endAfter("slow", time.Second, api.OutcomeOK)
+			}
+			for range c.sinceSlow {
+				w.call("")
 			}
 			for i := range 20 {
 				w.begin(fmt.Sprint("c", i), "")
@@ -79,5 +90,16 @@ func TestStuckFunctionRunsOneCall(t *testing.T) {
 	w.toZone(&Event{Kind: EvArrive, Call: &api.Invocation{ID: "other", Tenant: "t", Function: "deadline"}})
 	if !w.z.fleet.fns["t/f"].stuck.isStuck || w.begin("c", "") == "" {
 		t.Errorf("%+v, %v", w.z.fleet.fns["t/f"].stuck, w.in)
+	}
+}
+
+func TestCallsJoinAStuckServerOnAnAccelerator(t *testing.T) {
+	w := gpuNode(t, true, 4)
+	w.z.fleet.fns["t/other"].arrival(w.now)
+	w.begin("a", "")
+	w.begin("b", "")
+	w.tickAfter(1500 * time.Millisecond)
+	if f := w.z.fleet.fns["t/f"]; !f.stuck.isStuck || w.begin("c", "") == "" {
+		t.Errorf("%+v, %v", f.stuck, w.in)
 	}
 }
