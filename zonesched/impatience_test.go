@@ -158,3 +158,16 @@ func TestNewCallWithItsInputGoesBeforeTheNewest(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestPatientCallersAreNotOvertaken(t *testing.T) {
+	for _, limit := range []int{noLimit, 2} {
+		b := newCrowded(t, limit)
+		patient := b.enqueue(2, "f")
+		b.after(1100 * time.Millisecond)
+		b.leave(6, time.Second, true)
+		newest := b.enqueue(3, "f")[2]
+		if got := []string{b.next(), b.next(), b.next()}; !slices.Equal(got, append(patient, newest)) {
+			t.Errorf("limit %d: %v", limit, got)
+		}
+	}
+}
