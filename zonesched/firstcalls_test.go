@@ -3,6 +3,7 @@ package zonesched
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,6 +52,8 @@ func TestWhatFirstCallsAdd(t *testing.T) {
 		"a load":              {6100, 6000, []float64{100, 100, 100, 100, 100}},
 		"too few later calls": {6100, 0, []float64{100, 100, 100, 100}},
 		"chance":              {6100, 0, []float64{100, 6000, 100, 10, 3000}},
+		"a slow route":        {6100, 0, append([]float64{6000}, slices.Repeat([]float64{100}, 200)...)},
+		"a load beside it":    {6100, 6000, append([]float64{2000}, slices.Repeat([]float64{100}, 200)...)},
 		"below the threshold": {4, 0, []float64{0.2, 0.2, 0.2, 0.2, 0.2}},
 	} {
 		var fc firstCalls
