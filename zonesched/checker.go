@@ -337,6 +337,8 @@ func (ck *checker) checkLimits() error {
 		case c.state == callWaiting:
 			want[own[0]].enqueue(1)
 			want[own[1]].enqueue(1)
+		case c.state == callAside && !slices.Contains(ck.queue.backlogs, c.backlog):
+			return fmt.Errorf("call %s is in no backlog", c.inv.ID)
 		case c.state == callOutbound && !slices.Contains(c.departure.to.outbox, c):
 			return fmt.Errorf("call %s waits in no outbox", c.inv.ID)
 		case c.state == callHeld && (w == nil || !slices.Contains(own[:], c.heldBy) ||

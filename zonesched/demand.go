@@ -146,6 +146,9 @@ func (in *Inspector) MeasureDemand(now time.Time, due func(function string) int)
 func (fl *fleet) sampleDemand(now time.Time, f *function, due int, taken map[*limit]float64) {
 	d, runMs := &f.demand, cmp.Or(f.runMs.v, assumedRunMs)
 	perWaiting := min(runMs/catchUpMs, 1)
+	for i := range f.backlogs {
+		due += len(f.backlogs[i].aside)
+	}
 	accepted := d.running + perWaiting*float64(f.waiting())
 	excess := d.rejected*runMs/ms(demandInterval) + perWaiting*float64(due)
 	switch {

@@ -60,6 +60,11 @@ const (
 
 // take runs a waiting call in a freed slot, and records why it was this one.
 func (z *Zone) take(now time.Time, c *call, k policy.Candidate, why record.Freed, out []Action) []Action {
+	n := z.fleet.nodes[k.Node]
+	if next := n.betterJob(now, c); next != nil && z.pricer.offer(now, n, next) != nil {
+		z.queue.passOn(now, c, next)
+		c, k = next, *z.pricer.price(now, next)
+	}
 	if !c.fitsFunction() {
 		return z.rejectHTTP(now, c, out)
 	}
@@ -77,7 +82,7 @@ func (z *Zone) take(now time.Time, c *call, k policy.Candidate, why record.Freed
 		d.Freed = why
 	}
 	out = z.dispatch(now, c, &k, policy.ClauseFreed, 1, out)
-	if n := c.run.node; n.spec.hasGuests(c.fn) && why.By != firstByLight { // the server's other calls share the slot
+	if n.spec.hasGuests(c.fn) && why.By != firstByLight { // the server's other calls share the slot
 		out = z.lightFreed(now, n, c.fn, out)
 	}
 	return out

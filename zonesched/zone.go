@@ -188,7 +188,7 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvStage:
 		out = z.stage(now, ev, out)
 	}
-	out = z.releaseAll(now, z.settle(now, out))
+	out = z.refill(now, z.releaseAll(now, z.settle(now, out)))
 	if ev.Kind == EvTick || ev.Kind == EvHeartbeat || ev.Kind == EvCompletion { // after the calls, which come first
 		out = z.advanceRequests(now, out)
 	}
