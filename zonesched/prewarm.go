@@ -154,7 +154,7 @@ func (fl *fleet) warmPlace(now time.Time, f *function, mayEvict bool) *node {
 	var best *node
 	least := 0
 	look := func(n *node) {
-		if !n.fits(f) || !n.health.usable(now) || n.free() <= 0 || !n.mayPrewarm(f) || f.isAvoiding(n) {
+		if !n.mayPrewarm(now, f) {
 			return
 		}
 		rank := 2 * n.boxes(f)
@@ -204,12 +204,15 @@ func (fl *fleet) sampleOpen(f *function, look func(*node)) {
 
 // mayPrewarm reports whether a prewarm of f may take a free slot of n. A staged version may take the last one, if no
 // other prewarm is in progress: otherwise small zones could never check a version.
-func (n *node) mayPrewarm(f *function) bool {
+func (n *node) mayPrewarm(now time.Time, f *function) bool {
+	if !n.health.usable(now) || n.free() <= 0 || !n.takesPrewarms(f) {
+		return false
+	}
 	if n.spec.server != nil { // it may have a single slot
 		return true
 	}
 	isSaturated := n.fleet.totals.warming >= warmStep && float64(n.load.prewarms) >= n.cpu.units
-	if n.health.leaving || isSaturated || f.avoidsDisk(n) {
+	if isSaturated {
 		return false
 	}
 	if t := &n.profile.totals; f.staged {
@@ -233,7 +236,7 @@ func anyAtMinWarm(out []*holding) bool {
 
 // prewarmFor starts a sandbox of f on n for a decision. It does nothing if n is nil, or in the pause after a failure.
 func (z *Zone) prewarmFor(now time.Time, f *function, n *node, out []Action) []Action {
-	if n == nil || n.health.leaving || now.Before(f.warmAt) || f.home() != nil || f.isAvoiding(n) || f.avoidsDisk(n) {
+	if n == nil || now.Before(f.warmAt) || f.home() != nil || !n.takesPrewarms(f) {
 		return out
 	}
 	if n.needsDownload(now, f, n.sandbox(f.h)) {

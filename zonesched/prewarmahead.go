@@ -161,8 +161,7 @@ func (fl *fleet) placeAhead(now time.Time, e *expected, prepareOnly bool) (best 
 		return nil
 	}
 	look := func(n *node) {
-		if !n.health.usable(now) || !n.fits(f) || n.free() <= 0 || !n.mayPrewarm(f) || n.spec.lowMemory ||
-			n.spec.pressure > saturatedPressure {
+		if !n.mayPrewarm(now, f) || n.spec.lowMemory || n.spec.pressure > saturatedPressure {
 			return
 		}
 		victims, enough := n.kind().victimsFor(now, n, f)

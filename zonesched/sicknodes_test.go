@@ -386,3 +386,13 @@ func TestSuspectsAreLimited(t *testing.T) {
 		t.Errorf("%d suspects", len(f.outliers))
 	}
 }
+
+func TestSchedulePrewarmsNoAvoidedNode(t *testing.T) {
+	w := sickWard(t, 2)
+	w.pass(2 * warmDelay)
+	w.step(&Event{Kind: EvExpect, Call: &api.Invocation{Tenant: "t", Function: "f"}})
+	prewarm := find(w.step(&Event{Kind: EvTick}), ActRun, "")
+	if prewarm == nil || prewarm.Node != "n1" {
+		t.Error(text(w.acts))
+	}
+}
