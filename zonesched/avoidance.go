@@ -22,17 +22,6 @@ func (c *call) skipsNodes() bool {
 	return (len(c.fn.sick.avoided) > 0 || len(c.failedOn) > 0) && !c.takesAnyNode
 }
 
-// skips reports whether n is no candidate for c.
-func (c *call) skips(n *node) bool {
-	if c.fn.avoidsDisk(n) && c.fn.home() != n {
-		s := n.sandbox(c.fn.h)
-		if s == nil || s.idle == 0 {
-			return true
-		}
-	}
-	return c.skipsNodes() && (c.fn.isAvoiding(n) || slices.Contains(c.failedOn, n.name))
-}
-
 // skipFailedNodes applies api.Invocation.FailedOn, if another node can run the call. The call then runs without its
 // affinity key, so that the key's state stays where it is.
 func (c *call) skipFailedNodes() {

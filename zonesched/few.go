@@ -36,7 +36,7 @@ func (pr *pricer) gatherFew(now time.Time, c *call) bool {
 	for i := 0; i < min(len(f.h.nodes), pickScan) && len(pk.nodes) < fewNodes; i++ {
 		at := (from + i) % len(f.h.nodes)
 		if n, box := f.h.nodes[at], &f.h.boxes[at]; box.idle > 0 && n.spec.class == f.bestClass && n.free() > 0 {
-			pk.pickOne(now, f, n, box)
+			pk.pickOne(now, n, box)
 		}
 	}
 	for _, p := range pk.nodes {

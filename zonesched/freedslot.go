@@ -19,7 +19,7 @@ func (z *Zone) slotFreed(now time.Time, n *node, out []Action) []Action {
 		first := z.admit(now, n)
 		if first.c == nil {
 			if !taken { // otherwise n has no more capacity than before: for the others, nothing has changed
-				z.queue.slotLeft(n, baseline.Binds(z.policies.order))
+				z.queue.slotLeft(now, n, baseline.Binds(z.policies.order))
 			}
 			return out
 		}
@@ -31,13 +31,13 @@ func (z *Zone) slotFreed(now time.Time, n *node, out []Action) []Action {
 
 // slotLeft lets waiting calls decide again, since none of them gains by taking n's free slot as it is. binds: calls
 // only take slots of the nodes that they have reserved.
-func (qu *queue) slotLeft(n *node, binds bool) {
+func (qu *queue) slotLeft(now time.Time, n *node, binds bool) {
 	left := redoScan
 	for _, w := range qu.waiting[:min(len(qu.waiting), fitScan)] {
 		if left == 0 {
 			return
 		}
-		if !n.fits(w.fn) || w.skips(n) || w.leavesHeadroom(n) || w.code.withheld && n.sandbox(w.fn.h) == nil {
+		if w.exclusion(now, n, ifStuck) != "" || w.code.withheld && n.sandbox(w.fn.h) == nil {
 			continue // such calls must not use up the limit
 		}
 		left--

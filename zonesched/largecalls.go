@@ -91,7 +91,7 @@ func (qu *queue) nodeToClear(now time.Time, c *call, left *int) (best *node, ms 
 	}
 	bySlot := false // the call fits best as soon as one call completes there
 	look := func(n *node) (has bool) {
-		if !n.health.usable(now) || n.spec.memMB < memMB || c.skips(n) || n.needsDownload(now, c.fn, n.sandbox(c.fn.h)) {
+		if c.exclusion(now, n, ifPaused) != "" || n.needsDownload(now, c.fn, n.sandbox(c.fn.h)) {
 			return false
 		}
 		if n.spec.server != nil {
@@ -142,7 +142,7 @@ func (z *Zone) offerCleared(now time.Time, n *node, out []Action) (still bool, _
 	if !n.health.cleared {
 		return false, out
 	}
-	if !n.health.serves() || !n.fits(c.fn) || c.skips(n) {
+	if !n.health.serves() || c.exclusion(now, n, 0) != "" {
 		z.queue.stopClearing(now)
 		return false, out
 	}

@@ -31,13 +31,13 @@ func (pk *picker) pick(now time.Time, c *call, o *options) []picked {
 	size, f := pk.cfg.Candidates, c.fn
 	if n := f.home(); n != nil {
 		pk.stamp++
-		pk.pickOne(now, f, n, nil)
+		pk.pickOne(now, n, nil)
 		return pk.nodes
 	}
 	if f.fitting(size) <= size {
 		for _, p := range f.on {
 			for _, n := range p.nodes {
-				if n.health.usable(now) && n.spec.memMB >= f.leastMB() && !c.skips(n) {
+				if c.exclusion(now, n, ifPaused) == "" {
 					pk.nodes = append(pk.nodes, picked{n: n})
 				}
 			}
@@ -60,33 +60,33 @@ func (pk *picker) pick(now time.Time, c *call, o *options) []picked {
 	pk.stamp++
 	for _, i := range o.lastRan.nodes {
 		if i >= 0 {
-			pk.pickOne(now, f, pk.fleet.nodes[i], nil)
+			pk.pickOne(now, pk.fleet.nodes[i], nil)
 		}
 	}
 	pk.pickWanted(now, c, &o.call, size)
 	for i := range c.inputs {
 		from := len(pk.nodes)
-		pk.pickSome(now, f, pk.fleet.objects[c.inputs[i].key], nil, holders, false)
+		pk.pickSome(now, pk.fleet.objects[c.inputs[i].key], nil, holders, false)
 		for k := from; k < len(pk.nodes); k++ {
 			pk.nodes[k].holds = i + 1
 		}
 	}
-	pk.pickSome(now, f, f.h.nodes, f.h.boxes, holders-holders/4, true)
-	pk.pickSome(now, f, f.h.nodes, f.h.boxes, holders, false)
+	pk.pickSome(now, f.h.nodes, f.h.boxes, holders-holders/4, true)
+	pk.pickSome(now, f.h.nodes, f.h.boxes, holders, false)
 	// A random node may be paused or picked already, so attempts are limited.
 	for try, from := 0, 0; try < 4*draws && len(pk.nodes) < size && open > 0; try++ {
 		switch {
 		case kinds == 1 || try >= min(kinds, draws):
-			pk.pickOne(now, f, pk.fleet.drawOpen(f, open), nil)
+			pk.pickOne(now, pk.fleet.drawOpen(f, open), nil)
 			continue
 		case try == 0:
 			from = pk.rng.IntN(kinds)
 		}
-		pk.pickOne(now, f, pk.fleet.drawKind(f, from+try, kinds), nil)
+		pk.pickOne(now, pk.fleet.drawKind(f, from+try, kinds), nil)
 	}
 	full := open == 0 || len(pk.nodes) == 0 // nodes with free slots may be paused, cleared for a large call, or too small
 	for try := 0; try < draws && full && len(pk.nodes) < size; try++ {
-		pk.pickOne(now, f, pk.fleet.drawAny(f), nil)
+		pk.pickOne(now, pk.fleet.drawAny(f), nil)
 	}
 	return pk.nodes
 }
@@ -99,8 +99,8 @@ type picked struct {
 	holds int
 }
 
-func (pk *picker) pickOne(now time.Time, f *function, n *node, box *sandboxes) {
-	if n.stamp != pk.stamp && n.fits(f) && n.health.usable(now) && n.spec.memMB >= f.leastMB() && !pk.call.skips(n) {
+func (pk *picker) pickOne(now time.Time, n *node, box *sandboxes) {
+	if n.stamp != pk.stamp && pk.call.exclusion(now, n, ifPaused) == "" {
 		n.stamp = pk.stamp
 		pk.nodes = append(pk.nodes, picked{n: n, box: box})
 	}
@@ -109,7 +109,7 @@ func (pk *picker) pickOne(now time.Time, f *function, n *node, box *sandboxes) {
 // pickSome picks nodes of a list, from a random place on, until limit nodes are picked in all. boxes are the
 // sandboxes that these nodes have of the function; nil if not known. If idle is set, it takes only nodes with a warm
 // sandbox and a free slot.
-func (pk *picker) pickSome(now time.Time, f *function, from []*node, boxes []sandboxes, limit int, idle bool) {
+func (pk *picker) pickSome(now time.Time, from []*node, boxes []sandboxes, limit int, idle bool) {
 	if len(from) == 0 || len(pk.nodes) >= limit {
 		return
 	}
@@ -124,7 +124,7 @@ func (pk *picker) pickSome(now time.Time, f *function, from []*node, boxes []san
 			box = &boxes[at]
 		}
 		if n := from[at]; !idle || box.idle > 0 && n.free() > 0 {
-			pk.pickOne(now, f, n, box)
+			pk.pickOne(now, n, box)
 			if len(pk.nodes) >= limit {
 				return
 			}
@@ -145,14 +145,14 @@ const drawnPart = 4
 // policy wants.
 func (pk *picker) pickWanted(now time.Time, c *call, asked *policy.Call, size int) {
 	by := pk.policies.acting(c)
-	pk.pickBy(by, now, c, asked, size)
+	pk.pickBy(by, now, asked, size)
 	if by != pk.policies.configured && pk.policies.modeOf(c.fn).Kind != ModeOff {
 		// only a few: the fallback decides among them too
-		pk.pickBy(pk.policies.configured, now, c, asked, min(size, len(pk.nodes)+size/4))
+		pk.pickBy(pk.policies.configured, now, asked, min(size, len(pk.nodes)+size/4))
 	}
 }
 
-func (pk *picker) pickBy(by policy.Policy, now time.Time, c *call, asked *policy.Call, size int) {
+func (pk *picker) pickBy(by policy.Policy, now time.Time, asked *policy.Call, size int) {
 	p, ok := by.(policy.Picker)
 	if !ok {
 		return
@@ -160,7 +160,7 @@ func (pk *picker) pickBy(by policy.Policy, now time.Time, c *call, asked *policy
 	pk.wanted = p.Pick(asked, size, pk.rng, pk.wanted[:0])
 	for _, i := range pk.wanted {
 		if int(i) < len(pk.fleet.nodes) && len(pk.nodes) < size {
-			pk.pickOne(now, c.fn, pk.fleet.nodes[i], nil)
+			pk.pickOne(now, pk.fleet.nodes[i], nil)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func (fl *fleet) nodeToProbe(now time.Time, c *call) *node {
 	for _, n := range s.avoided {
 		o := c.fn.outliers[n]
 		isDue := !o.confirmed && now.Sub(o.probedAt) >= minEjection && s.lastSuccess.contradicts(n, &o)
-		if !isDue || !n.health.usable(now) || !n.fits(c.fn) {
+		if why := c.exclusion(now, n, ifPaused); !isDue || why != "" && why != record.Avoided {
 			continue
 		}
 		keepsState := c.affinity == 0 || fl.affine.of(c.affinity).nodes[0] == n.index
