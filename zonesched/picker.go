@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/zonesched/policy"
+	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // picker chooses the nodes that one decision looks at. It only reads fleet and policies.
@@ -15,11 +16,12 @@ type picker struct {
 	fleet    *fleet
 	policies *policies
 
-	call   *call // of the current decision
-	nodes  []picked
-	wanted []int32 // by a policy
-	stamp  uint64  // marks the nodes of the current decision
-	read   uint64  // written by readAhead, so that the compiler keeps its reads
+	call     *call // of the current decision
+	nodes    []picked
+	excluded record.Exclusions
+	wanted   []int32 // by a policy
+	stamp    uint64  // marks the nodes of the current decision
+	read     uint64  // written by readAhead, so that the compiler keeps its reads
 }
 
 // pick chooses the nodes to look at. If the function fits few nodes, it takes all of them. Otherwise the number does
@@ -29,17 +31,15 @@ type picker struct {
 func (pk *picker) pick(now time.Time, c *call, o *options) []picked {
 	pk.call, pk.nodes = c, pk.nodes[:0]
 	size, f := pk.cfg.Candidates, c.fn
+	pk.stamp++
 	if n := f.home(); n != nil {
-		pk.stamp++
 		pk.pickOne(now, n, nil)
 		return pk.nodes
 	}
 	if f.fitting(size) <= size {
 		for _, p := range f.on {
 			for _, n := range p.nodes {
-				if c.exclusion(now, n, ifPaused) == "" {
-					pk.nodes = append(pk.nodes, picked{n: n})
-				}
+				pk.pickOne(now, n, nil)
 			}
 		}
 		// If there may be too many candidates, begin at a random node, so that not always the same ones are left out.
@@ -57,7 +57,6 @@ func (pk *picker) pick(now time.Time, c *call, o *options) []picked {
 	open, kinds := f.openFor()
 	draws = min(draws, max(kinds, draws/2))
 	size = holders + draws
-	pk.stamp++
 	for _, i := range o.lastRan.nodes {
 		if i >= 0 {
 			pk.pickOne(now, pk.fleet.nodes[i], nil)
@@ -100,8 +99,13 @@ type picked struct {
 }
 
 func (pk *picker) pickOne(now time.Time, n *node, box *sandboxes) {
-	if n.stamp != pk.stamp && pk.call.exclusion(now, n, ifPaused) == "" {
-		n.stamp = pk.stamp
+	if n.stamp == pk.stamp {
+		return
+	}
+	n.stamp = pk.stamp
+	why := pk.call.exclusion(now, n, ifPaused)
+	pk.excluded.Add(why)
+	if why == "" {
 		pk.nodes = append(pk.nodes, picked{n: n, box: box})
 	}
 }

@@ -126,6 +126,7 @@ func (rc *recorder) decided(now time.Time, c *call, o *options, ch *policy.Choic
 	}
 	d.Guarded = rc.policies.waitBreaker.Stopped() && rc.policies.hasBreakers()
 	d.Avoided, d.FailedOn, d.AnyNode = c.fn.avoidedNames(), c.failedOn, c.takesAnyNode
+	d.Excluded = append(d.Excluded[:0], rc.pricer.picker.excluded...)
 	d.Shadow = record.Shadow{}
 	if o.shadow.asked {
 		d.Shadow = rc.shadowOf(&o.shadow)
@@ -159,7 +160,7 @@ func (rc *recorder) decided(now time.Time, c *call, o *options, ch *policy.Choic
 // placed records that c runs as k says, without a choice.
 func (rc *recorder) placed(now time.Time, c *call, k policy.Candidate, clause policy.Clause) {
 	o := &rc.pricer.options
-	o.none()
+	rc.pricer.none()
 	o.call, o.cands, o.shadow.asked = rc.pricer.policyCall(now, c, c.reserved), append(o.cands, k), false
 	rc.decided(now, c, o, &policy.Choice{Verb: policy.Run, Clause: clause, Propensity: 1})
 }

@@ -2,6 +2,7 @@ package zonesched
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -53,6 +54,9 @@ func TestStuckFunctionLeavesHeadroom(t *testing.T) {
 			}
 			if f.h.refs != c.want || w.hasProblem("t/f is stuck") != (c.want == 7) {
 				t.Fatalf("%d calls run; problems: %v", f.h.refs, w.view().Problems(w.now))
+			}
+			if d, _ := w.view().Decision("c19"); strings.Contains(d.Explain(), "is stuck") != (c.want == 7) {
+				t.Error(d.Explain())
 			}
 			for i := range 20 {
 				w.end(fmt.Sprint("c", i))

@@ -4163,6 +4163,16 @@ components:
         shadow: {$ref: '#/components/schemas/Shadow'}
         avoided_nodes: {type: array, items: {type: string}, description: Up to five nodes that its function avoids.}
         failed_on: {type: array, items: {type: string}, description: Nodes on which its earlier attempts have failed.}
+        excluded_nodes:
+          type: array
+          description: The nodes that the decision has looked at and could not use, counted by reason.
+          items:
+            type: object
+            properties:
+              reason:
+                type: string
+                description: labels, too_small, paused, disk_failed, avoided, failed_before, leaving or headroom.
+              nodes: {type: integer}
         any_node: {type: boolean, description: 'It could use those nodes, since it risked a rejection.'}
         guarded: {type: boolean, description: The circuit breaker had stopped delays.}
         share: {type: number, description: Fraction of calls that the policy decides; below 1 in canary mode.}

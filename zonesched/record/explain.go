@@ -32,6 +32,7 @@ func (d *Decision) Explain() string {
 		d.explainChoice(t)
 	}
 	d.explainOthers(t)
+	d.Excluded.explain(t)
 	d.explainSkipped(t)
 	d.explainHome(t)
 	d.explainRequest(t)
@@ -119,8 +120,11 @@ func (d *Decision) explainChoice(t *text) {
 		}
 		t.say("  Deadline: %s.", why(d.Clause))
 	case d.Kind == api.DecisionQueued.String() && best != nil && (!d.Limit.Reached || !best.Free):
-		t.say("%s. It was queued for %s, ready in %.1f ms.",
-			d.term("The zone had no free slot", "All servers with the model were busy"), best, best.StartMs)
+		cause := d.term("The zone had no free slot", "All servers with the model were busy")
+		if len(d.Excluded) > 0 {
+			cause = "All nodes were busy or excluded"
+		}
+		t.say("%s. It was queued for %s, ready in %.1f ms.", cause, best, best.StartMs)
 	case best != nil:
 		start := "It ran immediately"
 		if d.Limit.Reached {

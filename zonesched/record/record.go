@@ -120,6 +120,8 @@ type Decision struct {
 	Avoided  []string `json:"avoided_nodes,omitempty"`
 	FailedOn []string `json:"failed_on,omitempty"`
 	AnyNode  bool     `json:"any_node,omitempty"`
+	// Excluded has the nodes that were no candidates, or could not start the call although they were free.
+	Excluded Exclusions `json:"excluded_nodes,omitempty"`
 	// Guarded: the circuit breaker had stopped waits. A call that was delayed all the same was a probe.
 	Guarded bool `json:"guarded,omitempty"`
 	// Share is the share of calls for which Policy decides in the same way: below 1 in mode canary.
@@ -283,6 +285,7 @@ func Finite(x float64) float64 {
 func (d *Decision) clone() Decision {
 	cp := *d
 	cp.Candidates = append([]Candidate(nil), d.Candidates...)
+	cp.Excluded = append(Exclusions(nil), d.Excluded...)
 	cp.Inputs = append([]Input(nil), d.Inputs...)
 	return cp
 }

@@ -35,9 +35,9 @@ func (r *Ring) Add(id string) (*Decision, uint64) {
 		delete(r.byID, d.ID)
 		r.open.keep(d)
 	}
-	candidates, inputs := d.Candidates[:0], d.Inputs[:0]
+	candidates, inputs, excluded := d.Candidates[:0], d.Inputs[:0], d.Excluded[:0]
 	*d = New(id)
-	d.Candidates, d.Inputs = candidates, inputs
+	d.Candidates, d.Inputs, d.Excluded = candidates, inputs, excluded
 	r.byID[id] = seq
 	return d, seq
 }
@@ -136,6 +136,7 @@ func (r *Ring) Ended(since uint64, limit int) (out []Decision, next, lost uint64
 		}
 		cp := *d
 		cp.Candidates, cp.Inputs, cp.Message = nil, append([]Input(nil), d.Inputs...), ""
+		cp.Excluded = nil
 		out = append(out, cp)
 	}
 	return out, since, lost

@@ -47,7 +47,7 @@ func (o *openStreams) keep(d *Decision) {
 	}
 	k := *d
 	k.Clause, k.Now, k.Best, k.Candidates, k.Hindsight = "", -1, -1, nil, Hindsight{}
-	k.Inputs, k.Hints, k.Sketch = nil, nil, nil
+	k.Inputs, k.Hints, k.Sketch, k.Excluded = nil, nil, nil, nil
 	o.byID[d.ID] = o.order.PushBack(&k)
 }
 
