@@ -18,6 +18,10 @@ import (
 // guestShare is the share of a call beside the one that holds its sandbox's slot.
 const guestShare = api.LentShare + 1
 
+// endlessAfter is the age from which a call, such as a WebSocket, is not expected to complete soon. Clearing its node
+// would only stall the server's new visitors.
+const endlessAfter = time.Minute
+
 // declares reports whether the node counts f as declared, although its accounting is usage-based. f may be nil.
 func (s *nodeSpec) declares(f *function) bool {
 	return s.limitsAccelerator && f != nil && f.spec.Needs.Accelerator != ""
@@ -81,6 +85,7 @@ func (n *node) assignSlots(h *holding) {
 // since new calls keep joining them.
 func (n *node) heldByServers(now time.Time, f *function) bool {
 	var shares, memMB int
+	mayDrain := false // a slot is held by its server's oldest call
 	for _, r := range n.running {
 		if r.h == f.h || !r.h.hasServers() {
 			continue
@@ -88,10 +93,12 @@ func (n *node) heldByServers(now time.Time, f *function) bool {
 		memMB += r.memMB + r.vacantMB
 		if n.spec.hasGuests(r.h.fn) {
 			shares += r.share
+			isEndless := now.Sub(r.start) > endlessAfter
+			mayDrain = mayDrain || r.share == api.WholeSlot && !isEndless
 		}
 	}
 	holdAccelerator := n.spec.limitsAccelerator && n.free() <= 0 && shares > 0
-	holdAllSlots := shares >= n.spec.slots*api.WholeSlot
+	holdAllSlots := shares >= n.spec.slots*api.WholeSlot && mayDrain
 	holdMemory := n.spec.memMB-memMB < f.leastMB() && n.drainsSoon(now)
 	return holdAccelerator || holdAllSlots || holdMemory
 }

@@ -3,6 +3,7 @@ package zonesched
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
@@ -58,5 +59,21 @@ func TestServersTakeTurnsOnAnAccelerator(t *testing.T) {
 	w.end("c2")
 	if w.in["x"] != "n0/2" || w.in["y"] != "n0/2" || w.in["late"] != "" {
 		t.Errorf("in the second server's turn, calls run in %v", w.in)
+	}
+}
+
+func TestBatchingServerIsNotDrainedBesideAnEndlessCall(t *testing.T) {
+	for age, wantCleared := range map[time.Duration]bool{time.Second: true, 2 * endlessAfter: false} {
+		w := newWired(t, 1, 4, func(f *api.Function) { f.Concurrency, f.Batching = 4, true },
+			func(c *nodeagent.Config) { c.Slots = 1 })
+		w.call("")
+		w.begin("socket", "")
+		w.tickAfter(age)
+		w.begin("page", "")
+		w.beginOf("deadline", "other")
+		w.tickAfter(2 * minClearWait)
+		if waits := w.begin("visitor", "") == ""; waits != wantCleared {
+			t.Errorf("beside a call of %v: %v", age, w.in)
+		}
 	}
 }
