@@ -8,12 +8,13 @@ import (
 )
 
 // A rolling upgrade is supported from the previous release only. Each TooOld method recognizes the daemons of earlier
-// releases by something that the previous release always sends. The hellos and heartbeats of 0.4.0 to 0.8.0 are like
-// those of 0.9.0, so only their schedulers and coordinators are recognized, by the log version that they read.
+// releases by something that the previous release always sends. The hellos and heartbeats of 0.4.0 to 0.9.0 are like
+// those of 0.10.0, so only their schedulers and coordinators are recognized, by the log version that they read.
+// Those of 0.9.0 read the same version as 0.10.0, and are not recognized.
 
 const (
 	// OldestRelease is the oldest release whose daemons work in one cluster with this one.
-	OldestRelease = "0.9.0"
+	OldestRelease = "0.10.0"
 	// OldestLogVersion is the catalog.LogVersion of OldestRelease.
 	OldestLogVersion = 9
 	// OldestSiteLogVersion is that of 0.7.0, the oldest release whose joined sites a hub serves. Operators cannot reach

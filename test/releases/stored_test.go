@@ -29,7 +29,7 @@ func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 // logVersions has the newest version of the log that each release reads.
 var logVersions = map[string]int{
 	"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4, "1130bbe3": 5, "daf95b0b": 6, "efa1bfc0": 7,
-	"475d8da5": 8, "8c7343f1": 9,
+	"475d8da5": 8, "8c7343f1": 9, "7acc3d6e": 9,
 }
 
 func check(t *testing.T, err error) {
