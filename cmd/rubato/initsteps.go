@@ -79,7 +79,8 @@ func (o *initOptions) steps(c *setup.Cluster, machines []string, then string) (l
 			if strings.Contains(host, ":") { // scp would take what is after the first colon for a path
 				host = "[" + host + "]"
 			}
-			step := fmt.Sprintf("  scp -r %s/. root@%s:/etc/rubato", dir, host)
+			// A copy of the directory itself would make /etc/rubato private to root, or fail with OpenSSH 8.
+			step := fmt.Sprintf("  scp %s/* root@%s:/etc/rubato/", dir, host)
 			if then != "" {
 				step += fmt.Sprintf(" &&\n    ssh root@%s %s", m.Address, then)
 			}

@@ -1,10 +1,11 @@
 # Stand-ins for the programs with which docs/guides/servers.md reaches machines. Each machine is the
 # directory hosts/ADDRESS.
 
-scp() { # -r DIRECTORY root@ADDRESS:/etc/rubato
-  local to=${3#root@}
+scp() { # FILE... root@ADDRESS:/etc/rubato/
+  local target=${!#}
+  local to=${target#root@}
   mkdir -p "hosts/${to/:/}"
-  cp -r "$2" "hosts/${to/:/}"
+  cp -t "hosts/${to/:/}" -- "${@:1:$#-1}"
 }
 
 ssh() ( # root@ADDRESS COMMAND
