@@ -255,3 +255,23 @@ func TestPrometheusReadsTheRules(t *testing.T) {
 		t.Errorf("%s has no Prometheus configuration", guidePage)
 	}
 }
+
+func TestAutoscalersWindowHasTwoScrapes(t *testing.T) {
+	find := func(page, pattern string) time.Duration {
+		text, err := os.ReadFile(page)
+		match := regexp.MustCompile(pattern).FindSubmatch(text)
+		if match == nil {
+			t.Fatalf("%s lacks %s: %v", page, pattern, err)
+		}
+		d, err := time.ParseDuration(string(match[1]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d
+	}
+	interval := find(guidePage, `job_name: rubato\s+scrape_interval: (\w+)`)
+	window := find("../../docs/guides/autoscaling.md", `wanted_nodes\{.*\}\[(\w+)\]`)
+	if window < 2*interval {
+		t.Errorf("the query reads %v of a metric that is scraped every %v", window, interval)
+	}
+}
