@@ -90,10 +90,18 @@ func missingIn(functions []api.Function, resources savedResources, catalogs ...*
 	}
 	for _, key := range slices.Sorted(maps.Keys(resources)) {
 		r := resources[key]
-		has := func(c *savedCatalog) bool { return reflect.DeepEqual(r, c.Resources[key]) }
+		has := func(c *savedCatalog) bool { return sameResource(r, c.Resources[key]) }
 		if !r.Kind.IsAccess() && !slices.ContainsFunc(catalogs, has) {
 			lost = append(lost, describe(&r))
 		}
 	}
 	return lost
+}
+
+// sameResource compares secrets by their modification time, since the relay encrypts them again for each joined site.
+func sameResource(a, b api.Resource) bool {
+	if a.Secret != nil && b.Secret != nil {
+		return a.Secret.ModifiedMs == b.Secret.ModifiedMs
+	}
+	return reflect.DeepEqual(a, b)
 }

@@ -27,3 +27,20 @@ func TestRestoreNamesWhatOnlyASiteHas(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestRestoreNamesOnlyChangedSecretsOfAJoinedSite(t *testing.T) {
+	secrets := func(key string, modified map[string]int64) savedResources {
+		all := savedResources{}
+		for name, ms := range modified {
+			secret := &api.Secret{KeyID: key, Ciphertext: []byte(key), ModifiedMs: ms}
+			all.apply([]api.Resource{{Kind: api.KindSecret, Tenant: "t", Name: name, Secret: secret}})
+		}
+		return all
+	}
+	saved := &savedCatalog{Resources: secrets("hub", map[string]int64{"SAME": 1, "CHANGED": 1})}
+	site := secrets("site", map[string]int64{"SAME": 1, "CHANGED": 2, "NEW": 1})
+	want := []string{"secret t/CHANGED", "secret t/NEW"}
+	if got := missingIn(nil, site, saved); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
