@@ -84,9 +84,14 @@ func (a *adminRoutes) nodes(r *http.Request, _ gateway.Caller) (any, error) {
 	if r.URL.Query().Get("sandboxes") == "0" {
 		return a.zones.admin.ShortNodes(r.Context(), a.zoneOf(r))
 	}
-	lists := a.otherLists
-	if a.zoneOf(r) == a.zones.own {
-		lists = a.ownLists
+	lists := a.ownLists
+	if a.zoneOf(r) != a.zones.own {
+		// This cheap query is a ping, so that a silent zone does not hold the semaphore that other zones need.
+		_, err := a.zones.admin.Modes(r.Context(), a.zoneOf(r))
+		if err != nil {
+			return nil, err
+		}
+		lists = a.otherLists
 	}
 	select {
 	case lists <- struct{}{}:

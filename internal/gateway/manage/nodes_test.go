@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -66,6 +67,34 @@ func TestFullListsWaitForEachOtherButNotForReaders(t *testing.T) {
 		synctest.Wait()
 		if n := begun.Load(); n != requests {
 			t.Errorf("only %d lists were built while nobody reads", n)
+		}
+	})
+}
+
+func TestSilentZonesDoNotBlockFullLists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var begun atomic.Int32
+		d := newFixture(t, "off")
+		d.admin = admintest.New("test", func(zone, kind, _ string) (string, error) {
+			switch {
+			case strings.HasPrefix(zone, "silent"):
+				<-t.Context().Done()
+			case kind == "nodes":
+				begun.Add(1)
+				<-t.Context().Done()
+			}
+			return "{}", nil
+		})
+		d.rewire(t)
+		for _, prefix := range []string{"silent", "healthy"} {
+			for i := range 2 * maxFullLists {
+				url := fmt.Sprintf("http://localhost/v1/nodes?zone=%s%d", prefix, i)
+				go d.h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), "GET", url, nil))
+			}
+			synctest.Wait()
+		}
+		if n := begun.Load(); n != maxFullLists {
+			t.Errorf("%d lists of healthy zones are built at once, want %d", n, maxFullLists)
 		}
 	})
 }
