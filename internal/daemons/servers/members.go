@@ -8,11 +8,13 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
 
 	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/rubato-faas/rubato/api"
@@ -26,9 +28,16 @@ func hasRun(m *member) bool { return len(m.ClientURLs) > 0 }
 
 // checkMembers rejects settings that would damage the cluster. It runs before NATS, which accepts any server.
 // joins means that this machine has no etcd data, while the cluster exists.
-func (s *Servers) checkMembers(ctx context.Context) (joins bool, _ error) {
-	s.stored = storedMembers(s.cfg.Dir)
+func (s *Servers) checkMembers(ctx context.Context) (joins bool, err error) {
+	s.stored, err = storedMembers(s.cfg.Dir)
+	if err != nil {
+		return false, fmt.Errorf("etcd's database in %s is damaged (%w): see \"A disk is damaged\" in "+
+			"docs/guides/troubleshooting.md", filepath.Join(s.cfg.Dir, "etcd"), err)
+	}
 	if len(s.stored) > 0 {
+		if s.isReplaced(ctx) {
+			return false, fmt.Errorf("%w: server %s has another address: %s", api.ErrInvalid, s.cfg.Name, replacedAdvice)
+		}
 		return false, s.cfg.checkNames(s.stored)
 	}
 	for _, peer := range s.cfg.otherURLs(s.cfg.Ports.EtcdPeers) {
@@ -40,15 +49,48 @@ func (s *Servers) checkMembers(ctx context.Context) (joins bool, _ error) {
 	return false, nil // rejoin checks again when the others are up
 }
 
-// storedMembers reads etcd's database without changing it. Errors are left to etcd, which opens it next.
-func storedMembers(dir string) (members []*member) {
+// isReplaced reports whether all other servers know a successor of this one. In doubt, etcd decides later.
+func (s *Servers) isReplaced(ctx context.Context) bool {
+	here := s.cfg.url(s.cfg.Name, s.cfg.Ports.EtcdPeers)
+	isSuccessor := func(m *member) bool {
+		known := slices.ContainsFunc(s.stored, func(stored *member) bool { return stored.ID == m.ID })
+		return m.Name == s.cfg.Name && !known && !slices.Contains(m.PeerURLs, here)
+	}
+	peers := s.cfg.otherURLs(s.cfg.Ports.EtcdPeers)
+	for _, peer := range peers {
+		var members []*member
+		err := s.cfg.get(ctx, peer+"/members", &members)
+		if err != nil || !slices.ContainsFunc(members, isSuccessor) {
+			return false
+		}
+	}
+	return len(peers) > 0
+}
+
+// storedMembers reads etcd's database without changing it. Errors other than damage are left to etcd.
+func storedMembers(dir string) (members []*member, damage error) {
+	// bbolt maps the file into memory. It panics on a damaged page, and gets SIGBUS on a missing one.
+	before := debug.SetPanicOnFault(true)
+	defer debug.SetPanicOnFault(before)
+	defer func() {
+		cause := recover()
+		if cause != nil {
+			damage = fmt.Errorf("%v", cause)
+		}
+	}()
 	file := filepath.Join(dir, "etcd", "member", "snap", "db")
 	db, err := bbolt.Open(file, 0, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
+	if errors.Is(err, bolterrors.ErrInvalid) || errors.Is(err, bolterrors.ErrChecksum) {
+		return nil, err
+	}
 	if err != nil {
-		return nil
+		return nil, nil
 	}
 	defer func() { _ = db.Close() }()
 	_ = db.View(func(tx *bbolt.Tx) error {
+		_ = tx.ForEach(func(_ []byte, b *bbolt.Bucket) error { // visits every page, since a panic in etcd is fatal
+			return b.ForEach(func(_, _ []byte) error { return nil })
+		})
 		bucket := tx.Bucket([]byte("members"))
 		if bucket == nil {
 			return nil
@@ -58,7 +100,7 @@ func storedMembers(dir string) (members []*member) {
 			return json.Unmarshal(value, members[len(members)-1])
 		})
 	})
-	return members
+	return members, nil
 }
 
 // checkNames rejects other servers than the cluster's. NATS would not find its streams, and etcd its majority.

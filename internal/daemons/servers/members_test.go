@@ -2,12 +2,15 @@ package servers
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -155,4 +158,65 @@ func TestRemovedServerStops(t *testing.T) {
 		s.Stop()
 	}
 	must(t, errors.Join(all[0].Err(), all[1].Err()))
+}
+
+func TestDamagedEtcdDatabaseIsNamed(t *testing.T) {
+	t.Parallel()
+	log := slog.New(slog.DiscardHandler)
+	cfg := Config{Dir: t.TempDir()}
+	s, err := Start(t.Context(), cfg, log)
+	must(t, err)
+	s.Stop()
+	file := filepath.Join(cfg.Dir, "etcd", "member", "snap", "db")
+	intact, err := os.ReadFile(file)
+	must(t, err)
+	header := intact[:2*os.Getpagesize()]
+	for name, content := range map[string][]byte{
+		"truncated":     header,
+		"zeroed pages":  slices.Concat(header, make([]byte, len(intact))),
+		"zeroed header": make([]byte, len(intact)),
+	} {
+		must(t, os.WriteFile(file, content, 0o600))
+		_, err = Start(t.Context(), cfg, log)
+		if err == nil || !strings.Contains(err.Error(), "troubleshooting.md") {
+			t.Fatalf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestReplacedServerIsRejectedBeforeNATSStarts(t *testing.T) {
+	t.Parallel()
+	cfg := Config{
+		Dir: t.TempDir(), Listen: "127.0.0.3", Name: "c", Peers: map[string]string{"c": "127.0.0.3"},
+		Ports: Ports{NATS: freePort(t), NATSPeers: freePort(t), Etcd: freePort(t), EtcdPeers: freePort(t)},
+	}
+	s, err := Start(t.Context(), cfg, slog.New(slog.DiscardHandler))
+	must(t, err)
+	id := uint64(s.etcd.Server.MemberID())
+	s.Stop()
+	cfg.Peers = map[string]string{"a": "127.0.0.1", "c": "127.0.0.3"}
+	here := []string{cfg.url("c", cfg.Ports.EtcdPeers)}
+	elsewhere := []string{"http://127.0.0.9:1"}
+	for name, listed := range map[string]*member{
+		"replaced":             {ID: id + 1, Name: "c", PeerURLs: elsewhere},
+		"restarted":            {ID: id, Name: "c", PeerURLs: here},
+		"moved with its data":  {ID: id, Name: "c", PeerURLs: elsewhere},
+		"interrupted rejoin":   {ID: id + 1, Name: "c", PeerURLs: here},
+		"another was replaced": {ID: id + 1, Name: "b", PeerURLs: elsewhere},
+		"the peer is down":     nil,
+	} {
+		l, err := net.Listen("tcp", address("127.0.0.1", cfg.Ports.EtcdPeers))
+		must(t, err)
+		list := func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode([]*member{listed}) }
+		peer := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(list)}}
+		peer.Start()
+		if listed == nil {
+			peer.Close()
+		}
+		_, err = (&Servers{cfg: cfg}).checkMembers(t.Context())
+		peer.Close()
+		if (err != nil) != (name == "replaced") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }
