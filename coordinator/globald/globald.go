@@ -130,7 +130,8 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	group := tasks.NewGroup()
 	self := &replica{
 		id: cfg.Raft.ID, ctx: group.Ctx, log: deps.Log, conn: messaging.NewConn(group.Ctx, deps.Bus, deps.Log),
-		mailbox: make(chan func(), mailboxSize), tasks: group, hubKey: &keyring.HubSource{Path: cfg.HubKeyFile},
+		mailbox: make(chan func(), mailboxSize), tasks: group,
+		hubKey: &keyring.HubSource{Path: cfg.HubKeyFile, Log: deps.Log},
 	}
 	artifacts := artifactCollector(self, deps.Artifacts, cfg.KeepArtifacts)
 	sharedModel := &sharedModel{

@@ -76,6 +76,8 @@ type StoreConfig struct {
 	Certificates CertificateStore `koanf:"-" json:"-"`
 	// Credentials returns those of the machine, for health checks. It is nil outside of "rubato site".
 	Credentials func() *api.Credentials `koanf:"-" json:"-"`
+	// Reloads has, by name, the loaders of files that belong to the machine. The health check reports those that fail.
+	Reloads map[string]func() error `koanf:"-" json:"-"`
 }
 
 func (c *StoreConfig) validate() error {

@@ -69,14 +69,14 @@ var errBusClosed = fmt.Errorf("%w: the connection to NATS is permanently closed"
 
 // serve runs a daemon until ctx is done or the connection to NATS is permanently closed. In the second case it returns
 // an error, so that the service manager restarts the daemon, which would never receive a message again.
-func (c *connection) serve(ctx context.Context, run func(context.Context) error) error {
+func (c *connection) serve(ctx context.Context, log *slog.Logger, run func(context.Context) error) error {
 	ctx, release := tasks.CancelOn(ctx, c.bulk.Done())
 	defer release()
 	ctx, cancel := tasks.CancelOn(ctx, c.bus.Done())
 	var checking sync.WaitGroup
 	defer checking.Wait()
 	defer cancel()
-	checking.Go(func() { c.health.Run(ctx, c.remarks) })
+	checking.Go(func() { c.health.Run(ctx, log, c.remarks) })
 	err := run(ctx)
 	select {
 	case <-c.bus.Done():

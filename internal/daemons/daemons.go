@@ -87,7 +87,11 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 	remote := newSites(z.conn, &cfg)
 	objects := remote.store(z.conn.objects, wire.BucketObjects)
 	z.conn.health = health.New(cfg.Zone.Dir, cfg.tlsFiles()...)
-	z.conn.health.Credentials = cfg.Store.Credentials
+	z.conn.health.Watch(tokensFileName, func() error {
+		_, err := z.cfg.Gateway.TokensHash()
+		return err
+	})
+	z.watchCredentials(cfg.NATS, cfg.Store)
 	if err = checkResults(z.conn.results.TTL(), cfg.Async.Keep); err != nil { // an existing bucket may have another TTL
 		return nil, err
 	}
@@ -242,7 +246,7 @@ func (z *Zone) Ready() error {
 //  3. A leader without a standby finishes its calls, for at most as long again.
 func (z *Zone) Run(ctx context.Context) error {
 	defer z.close()
-	return z.conn.serve(ctx, z.run)
+	return z.conn.serve(ctx, z.log, z.run)
 }
 
 // lingering returns the handler. While the scheduler lingers, it closes each connection after the response. Otherwise a
@@ -340,7 +344,7 @@ func NewNode(ctx context.Context, cfg NodeConfig, log *slog.Logger) (*Node, erro
 		return nil, err
 	}
 	n.conn.health = health.New(cfg.Node.Dir, cfg.HTTP.TLS, ops.TLSFiles(cfg.NATS.TLS))
-	n.conn.health.Credentials = cfg.Store.Credentials
+	n.watchCredentials(cfg.NATS, cfg.Store)
 	n.conn.health.Ephemeral = cfg.Ephemeral
 	n.conn.health.ProbeDisk = !cfg.NoDiskProbe && !cfg.Attach.Enabled()
 	deps := noded.Deps{
@@ -475,7 +479,7 @@ func NewGlobal(ctx context.Context, cfg GlobalConfig, log *slog.Logger, raftLn n
 		return nil, err
 	}
 	g.conn.health = health.New(cfg.Raft.Dir, cfg.HTTP.TLS, cfg.Raft.TLS, ops.TLSFiles(cfg.NATS.TLS))
-	g.conn.health.Credentials = cfg.Store.Credentials
+	g.watchCredentials(cfg.NATS, cfg.Store)
 	dc := cfg.daemon()
 	if cfg.Raft.TLS.Enabled() {
 		if dc.Raft.TLS, err = cfg.Raft.TLS.Server(); err != nil {

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
@@ -17,6 +19,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/ops"
+	"github.com/rubato-faas/rubato/internal/daemons/servers"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
 
@@ -47,6 +50,17 @@ func (h *host) connect(ctx context.Context, cfg natsbus.Config, name string, sto
 	return err
 }
 
+// watchCredentials adds the daemon's and the machine's credentials to the health check.
+func (h *host) watchCredentials(nats natsbus.Config, stores StoreConfig) {
+	h.conn.health.Credentials = stores.Credentials
+	if file := cmp.Or(nats.CredsFile, nats.NKeySeedFile); file != "" { // each reconnect reads it
+		h.conn.health.Watch(file, func() error { return servers.CheckSeed(file) })
+	}
+	for _, name := range slices.Sorted(maps.Keys(stores.Reloads)) {
+		h.conn.health.Watch(name, stores.Reloads[name])
+	}
+}
+
 func (h *host) listen(cfg HTTPConfig) (err error) {
 	h.limits = ops.DefaultLimits()
 	if h.limits.MaxConns = cfg.MaxConns; cfg.TLS.Enabled() {
@@ -63,12 +77,12 @@ func (h *host) listen(cfg HTTPConfig) (err error) {
 // serve runs a daemon, and serves its health and metrics until it has stopped.
 func (h *host) serve(ctx context.Context, ready func() error, run func(context.Context) error) error {
 	if h.ln == nil {
-		return h.conn.serve(ctx, run)
+		return h.conn.serve(ctx, h.log, run)
 	}
 	httpCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	served := make(chan error, 1)
 	go func() { served <- ops.Serve(httpCtx, h.ln, ops.Handler(h.reg, ready, h.conn.remark), h.limits) }()
-	err := h.conn.serve(ctx, run)
+	err := h.conn.serve(ctx, h.log, run)
 	stop()
 	return errors.Join(err, <-served)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/base/fanout"
 	"github.com/rubato-faas/rubato/internal/base/nearest"
+	"github.com/rubato-faas/rubato/internal/daemons/health"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
@@ -25,6 +26,9 @@ import (
 
 // reportTimeout limits the time for a report. A slower query becomes an error in the report.
 const reportTimeout = 3 * time.Second
+
+// tokensFileName is what remarks call the tokens file.
+const tokensFileName = "its tokens file (the previous tokens remain valid)"
 
 // report collects all parts at the same time.
 func (z *Zone) report(ctx context.Context) any {
@@ -90,11 +94,11 @@ func (z *Zone) report(ctx context.Context) any {
 	now := time.Now()
 	r.UnixMs, r.HealthCheck = now.UnixMilli(), z.conn.health.Result().Received(now)
 	r.HealthCheck.Remarks = append(r.HealthCheck.Remarks, distance...)
-	if unusable != nil { // the error may have a part of a token
-		r.HealthCheck.Remarks = append(r.HealthCheck.Remarks, wire.Remark{
-			Urgent: true, Problem: "cannot reload its tokens file, so the previous tokens remain valid",
-			Fix: "Correct the file before you restart the scheduler. Its log has the error.",
-		})
+	// Operators run doctor right after they copy tokens, so the last periodic check is too old.
+	stale := health.ReloadRemark(tokensFileName)
+	r.HealthCheck.Remarks = slices.DeleteFunc(r.HealthCheck.Remarks, func(m wire.Remark) bool { return m == stale })
+	if unusable != nil {
+		r.HealthCheck.Remarks = append(r.HealthCheck.Remarks, stale)
 	}
 	if problem := z.Daemon.DiscoveryProblem(); problem != "" {
 		r.HealthCheck.Remarks = append(r.HealthCheck.Remarks, wire.Remark{

@@ -68,8 +68,10 @@ intact
 func TestIntegrationDocsReplaceAServer(t *testing.T) {
 	runRecipe(t, threeServers+`
 destroy 10.0.0.3
+cp -a rubato-cluster/c replaced
 <replace-a-server-1>
 intact
+rubato site -c replaced/site.yaml --dir hosts/10.0.0.3/var/lib/lost 2>&1 | grep 'another address.*keep this one off'
 retry '! rubato doctor | grep -i replica'
 destroy 10.0.0.1
 intact`)
@@ -105,4 +107,23 @@ intact
 rubato site -c rubato-cluster/a/site.yaml --dir hosts/10.0.0.1/var/lib/rubato.old 2>&1 | grep 'cannot change'
 <grow-from-one-server-to-three-4>
 intact`)
+}
+
+func TestIntegrationJoinedSiteReportsUnusableFiles(t *testing.T) {
+	runRecipe(t, `
+rubato init a=10.0.0.1
+<top-1>
+update a 10.0.0.1; ready 10.0.0.1
+retry 'rubato init add --site shop till=10.0.0.2 --tenants main'
+update a 10.0.0.1; update till 10.0.0.2
+ready 10.0.0.1; ready 10.0.0.2
+fill
+retry 'rubato nodes --zone shop -o json | grep till'
+test -z "$(grep 'cannot reload' hosts/*.log)"
+for file in cert.pem hub.creds node.creds; do echo damaged >hosts/10.0.0.2/etc/rubato/$file; done
+for name in certificates hub.creds node.creds; do
+  retry "grep 'cannot reload.*$name' hosts/10.0.0.2.log"
+  retry "rubato doctor -o json | grep 'cannot reload.*$name'"
+done
+test -z "$(grep 'cannot reload' hosts/10.0.0.1.log)"`)
 }

@@ -15,7 +15,7 @@ type HubKey struct {
 }
 
 func newHubKey(e *env) *HubKey {
-	k := &HubKey{env: e}
+	k := &HubKey{env: e, file: keyring.HubSource{Log: e.deps.Log}}
 	if e.place().Trusted() { // a zone that has become an edge site may still have the file
 		k.file.Path = e.cfg.HubKeyFile
 	}

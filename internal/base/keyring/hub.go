@@ -3,6 +3,7 @@ package keyring
 import (
 	"crypto/hmac"
 	"crypto/sha256"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -80,6 +81,8 @@ func (h Hub) Write(path string) error { return durable.Write(path, h.Text()) }
 type HubSource struct {
 	// Path is that of the file. If it is empty, there is no key.
 	Path string
+	// Log, if set, gets an error when the file becomes unusable.
+	Log *slog.Logger
 
 	reading sync.Mutex
 	last    atomic.Pointer[hubState]
@@ -98,8 +101,12 @@ func (s *HubSource) Reload() (Hub, error) {
 	s.reading.Lock()
 	defer s.reading.Unlock()
 	key, err := ReadHub(s.Path)
+	previous, previousErr := s.Current()
 	if err != nil {
-		key, _ = s.Current()
+		key = previous
+	}
+	if err != nil && previousErr == nil && s.Log != nil {
+		s.Log.Error("cannot read the hub key; the previous keys stay in use", "err", err)
 	}
 	s.last.Store(&hubState{key, err})
 	return key, err

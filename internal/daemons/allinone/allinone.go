@@ -50,6 +50,7 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 			log.Warn("using the installed certificates, which cannot be renewed over the link until a restart", "err", err)
 		}
 	}
+	cfg.watchSiteFiles()
 	state := &health{stopping: ctx.Done()}
 	if cfg.Ports.Health != 0 {
 		stop, err := state.serve(at(cfg.Listen, cfg.Ports.Health), log)

@@ -78,3 +78,19 @@ func (c *Config) acceptRenewals() error {
 	}
 	return nil
 }
+
+// watchSiteFiles makes one daemon report the files that the machine itself reloads.
+func (c *Config) watchSiteFiles() {
+	reloads := map[string]func() error{}
+	if c.certificates != nil {
+		reloads["the certificates in "+c.Files] = c.certificates.Sync
+	}
+	if file := c.file(FileHub); c.Serves() && c.Site != "" {
+		reloads[file] = func() error { return servers.CheckSeed(file) }
+	}
+	if c.Runs(RoleScheduler) {
+		c.Scheduler.Store.Reloads = reloads
+	} else {
+		c.Node.Store.Reloads = reloads
+	}
+}

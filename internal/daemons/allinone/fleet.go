@@ -64,7 +64,7 @@ func (f *fleet) readFiles() {
 		f.issuedMs.Store(user.IssuedAt * 1000)
 	}
 	if store := f.cfg.certificates; store != nil {
-		_ = store.Sync() // the health check reports a certificate that expires
+		_ = store.Sync() // the health check reports the error
 	}
 	if !f.cfg.Coordinates() {
 		return

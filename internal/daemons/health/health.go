@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,6 +38,7 @@ type Checker struct {
 	version    string
 	dir        string   // on the disk with the daemon's state
 	certs      []string // PEM files
+	files      []*watchedFile
 	found      atomic.Pointer[[]wire.Remark]
 	diskFailed atomic.Bool
 }
@@ -51,6 +53,9 @@ const probeTimeout = 10 * time.Second
 func New(dir string, files ...ops.TLSFiles) *Checker {
 	c := &Checker{version: ops.CurrentBuild().Short(), dir: dir}
 	for _, f := range files {
+		if f.Cert != "" && !slices.Contains(c.certs, f.Cert) {
+			c.watchKeyPair(f)
+		}
 		for _, name := range []string{f.Cert, f.CA} {
 			if name != "" && !slices.Contains(c.certs, name) {
 				c.certs = append(c.certs, name)
@@ -61,10 +66,10 @@ func New(dir string, files ...ops.TLSFiles) *Checker {
 }
 
 // Run checks periodically until ctx is done. more returns further remarks.
-func (c *Checker) Run(ctx context.Context, more func(context.Context) []wire.Remark) {
+func (c *Checker) Run(ctx context.Context, log *slog.Logger, more func(context.Context) []wire.Remark) {
 	for range tasks.Poll(ctx, interval) {
 		c.diskFailed.Store(c.ProbeDisk && durable.DiskFails(c.dir, probeTimeout))
-		found := append(c.check(time.Now()), more(ctx)...)
+		found := slices.Concat(c.checkFiles(ctx, log), c.check(time.Now()), more(ctx))
 		c.found.Store(&found)
 	}
 }

@@ -126,3 +126,12 @@ func ReadUser(file string) (*jwt.UserClaims, error) {
 	}
 	return user, nil
 }
+
+// CheckSeed fails unless a credentials file or seed file has an NKey seed.
+func CheckSeed(file string) error {
+	text, err := os.ReadFile(file)
+	if err == nil {
+		_, err = jwt.ParseDecoratedNKey(text)
+	}
+	return err
+}
