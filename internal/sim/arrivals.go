@@ -124,6 +124,8 @@ type Stream struct {
 	BudgetMs int64
 	Async    float64
 	Priority uint8
+	// Local keeps its calls in their zone.
+	Local bool
 	// Affinity is the number of affinity keys of the function. Each call uses one at random; 0 means none.
 	// Key k is chosen in proportion to 1/k^AffinityZipf.
 	Affinity     int
@@ -227,7 +229,7 @@ type shift struct {
 // shifts returns the changes of the stream's rate, in order.
 func (s *Stream) shifts(changes []Change) (out []shift) {
 	for i := range changes {
-		if ch := &changes[i]; ch.Rate > 0 && (ch.Function < 0 || ch.Function == s.Function) {
+		if ch := &changes[i]; ch.Rate > 0 && ch.Zones.has(s.Zone) && (ch.Function < 0 || ch.Function == s.Function) {
 			out = append(out, shift{int64(ch.At), ch.Rate})
 		}
 	}
@@ -396,6 +398,10 @@ func (g *generator) draw(st *stream) *api.Invocation {
 	} else if st.Affinity > 0 {
 		inv.Affinity = strconv.Itoa(st.rng.IntN(st.Affinity))
 	}
+	if zone := &g.w.cfg.Zones[st.Zone].Core; inv.Affinity != "" && zone.Site != "" { // each site has its own customers
+		inv.Affinity += "@" + zone.Site
+	}
+	inv.Local = st.Local
 	if routes := g.w.cfg.Functions[st.Function].Routes; len(routes) > 0 {
 		q := drawRequest(routes, st.Route, st.rng)
 		routes[q.route-1].describe(inv, q)

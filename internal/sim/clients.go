@@ -38,6 +38,10 @@ func (s *shard) deliver(c *caller, a *wire.Response) {
 		return
 	}
 	c.gone = true
+	if c.home < 0 && string(a.Result) == serverError {
+		a = new(*a)
+		a.Code = api.CodeFunction
+	}
 	if c.home >= 0 {
 		a.Timing.FetchMs += c.copyMs
 		s.net.sendResponse(c.home, a)

@@ -411,7 +411,7 @@ const errorMs = 1
 
 // compute draws the work of a call, and begins it.
 func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uint64) {
-	if until := f.stuckUntil(n, fn); until > 0 {
+	if until := f.disturbedUntil(Stuck, n, fn); until > 0 {
 		f.loop.call(until, func() {
 			if r := n.run(call.ID); r != nil && r.serial == serial && n.sandbox(box) != nil {
 				f.compute(n, fn, call, box, serial)
@@ -442,7 +442,9 @@ func (f *fleet) compute(n *node, fn int32, call *api.Invocation, box, serial uin
 		batched:     f.cfg.Functions[fn].Spec.Batching,
 		resultBytes: f.cfg.Functions[fn].responseBytes(requestOf(call.Payload)),
 	}
-	if u >= 1-n.sick.Hang-n.sick.Fail {
+	isError := u >= 1-f.cfg.Functions[fn].Errors || f.disturbedUntil(Fail, n, fn) > 0
+	if isError || u >= 1-n.sick.Hang-n.sick.Fail {
+		w.asStatus = isError && f.cfg.Functions[fn].Spec.CallsPerSandbox() > 1
 		w.fails, w.left = true, min(w.left, errorMs)
 		w.cpuMs = w.left / n.speed[l.kernel]
 	} else if objectOf(call).Bytes > 0 {
@@ -536,9 +538,12 @@ func (f *fleet) executed(n *node, w *work) {
 	if w.s3 != nil {
 		ev.S3, ev.Download = w.s3.use, w.s3.download
 	}
-	if w.crashes {
+	switch {
+	case w.crashes:
 		ev.Outcome, ev.Code, ev.Err, ev.Broken, ev.Result = api.OutcomeCrash, api.CodeFunction, "crashed", true, nil
-	} else if w.fails {
+	case w.asStatus:
+		ev.Result = []byte(serverError)
+	case w.fails:
 		ev.Outcome, ev.Code, ev.Err, ev.Result = api.OutcomeFunctionError, api.CodeFunction, "the node is sick", nil
 	}
 	f.step(n, &ev)
@@ -565,6 +570,8 @@ func (f *fleet) measure(n *node, w *work) {
 }
 
 var okResult = []byte("ok")
+
+const serverError = `{"statusCode":500}`
 
 // copying returns the remaining CPU work of a fetch, or nil if there is none.
 func (n *node) copying(key string) *work {

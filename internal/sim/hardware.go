@@ -35,6 +35,7 @@ type work struct {
 	done    func()  // of doS3
 
 	resultBytes int64 // of an execution
+	asStatus    bool  // it fails with status 500 instead of an error
 	batched     bool  // it shares its use of the cores with the other executions in its sandbox
 
 	// Of a download: its size and start, and the order if it has one.

@@ -14,17 +14,19 @@ import (
 // The kinds of incidents.
 const (
 	Stuck  = "stuck"  // runs of the functions that begin on the nodes wait for the end, and use no CPU meanwhile
+	Fail   = "fail"   // runs of the functions on the nodes fail at once, in a server with status 500
 	Drain  = "drain"  // the nodes are out of service
 	Down   = "down"   // the nodes crash, and return without sandboxes and caches
 	Deploy = "deploy" // the functions get a version with new code
 )
 
-// Incident is a temporary disturbance of every zone.
+// Incident is a temporary disturbance of some zones.
 type Incident struct {
 	Kind      string
 	At, Until time.Duration
-	Functions []int // indexes in Config.Functions; for Stuck, none means all
-	Nodes     int   // the first ones of each zone; 0 means all
+	Functions []int // indexes in Config.Functions; for Stuck and Fail, none means all
+	Zones     ZoneSet
+	Nodes     int // the first ones of each zone; 0 means all
 }
 
 func (s *shard) beginIncident(in *Incident) {
@@ -67,12 +69,12 @@ func (s *shard) deploy(fn int) {
 	s.sendFunctions()
 }
 
-// stuckUntil returns when a run that begins now can proceed, or 0 if it is not stuck.
-func (f *fleet) stuckUntil(n *node, fn int32) int64 {
+// disturbedUntil returns the end of an incident of this kind that hits a run which begins now, or 0 if none does.
+func (f *fleet) disturbedUntil(kind string, n *node, fn int32) int64 {
 	for _, in := range f.cfg.Incidents {
-		isActive := in.Kind == Stuck && int64(in.At) <= f.loop.now && f.loop.now < int64(in.Until)
+		isActive := in.Kind == kind && int64(in.At) <= f.loop.now && f.loop.now < int64(in.Until)
 		hitsFunction := len(in.Functions) == 0 || slices.Contains(in.Functions, int(fn))
-		if isActive && hitsFunction && int(n.index) < cmp.Or(in.Nodes, MaxNodes) {
+		if isActive && in.Zones.has(int(f.net.zone)) && hitsFunction && int(n.index) < cmp.Or(in.Nodes, MaxNodes) {
 			return int64(in.Until)
 		}
 	}

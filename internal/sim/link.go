@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -89,8 +90,9 @@ const (
 
 // linkQueue is the queue of one zone's messages to another. Only the sender has it, so zones share no data in a window.
 type linkQueue struct {
-	freeAt int64
-	copies []*bulkCopy // take turns, a chunk at a time; the first one has the turn
+	freeAt      int64
+	copiedUntil map[string]int64 // by input: how long the other site keeps its copy
+	copies      []*bulkCopy      // take turns, a chunk at a time; the first one has the turn
 }
 
 // bulkCopy is a body or inputs that cross a link in chunks. done is called when the last one is sent, or one is lost.
@@ -193,13 +195,43 @@ func (net *network) sendCall(to int32, f *forward) {
 		return
 	}
 	net.postAt(leftAt, to, evPing, &wire.Ping{From: net.loop.zone, ID: f.inv.ID})
-	net.copyBulk(to, stored+f.inv.InputBytes(), rounds, func(ok bool) {
+	u := &net.queues[to]
+	for _, o := range f.inv.Inputs {
+		if o.Place() == "" || u.copiedUntil[o.Key] <= net.loop.now {
+			stored += o.Bytes
+		}
+	}
+	net.copyBulk(to, stored, rounds, func(ok bool) {
 		if f.copyMs = ms(max(net.loop.now-leftAt, 0)); ok {
+			u.noteCopies(f.inv.Inputs, net.loop.now+int64(net.w.cfg.Zones[to].Core.CopiesFor))
 			net.postAt(max(leftAt, net.loop.now), to, evForward, f)
 		} else {
 			lost()
 		}
 	})
+}
+
+func (u *linkQueue) noteCopies(inputs []api.Object, until int64) {
+	for _, o := range inputs {
+		if u.copiedUntil == nil {
+			u.copiedUntil = map[string]int64{}
+		}
+		u.copiedUntil[o.Key] = until
+	}
+}
+
+// otherRegions returns the regions besides that of a zone, the nearest first.
+func (w *World) otherRegions(zone int32) (names []string) {
+	latency := map[string]int64{}
+	for i := range w.cfg.Zones {
+		other := &w.cfg.Zones[i].Core
+		if other.SiteRole == api.SiteRegion && other.Site != w.cfg.Zones[zone].Core.Site && latency[other.Site] == 0 {
+			latency[other.Site] = w.path(zone, int32(i)).latency
+			names = append(names, other.Site)
+		}
+	}
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(latency[a], latency[b]) })
+	return names
 }
 
 // sendResponse returns the response to a forwarded call.

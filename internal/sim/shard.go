@@ -14,9 +14,10 @@ import (
 // shard is one zone. It is the shell of the scheduler's core, and connects it to the zone's other components.
 type shard struct {
 	eventLoop
-	w     *World
-	cfg   *Config
-	index int32 // of the zone
+	w       *World
+	cfg     *Config
+	index   int32    // of the zone
+	regions []string // see api.Digest
 
 	core      *zonesched.Zone
 	net       network
@@ -48,6 +49,7 @@ func newShard(w *World, index int32) (*shard, error) {
 	seed := mix(w.cfg.Seed ^ mix(uint64(index)+1))
 	s := &shard{eventLoop: eventLoop{hash: foldBasis, zone: z.Core.Zone}, w: w, cfg: &w.cfg, index: index}
 	s.specs = w.specs
+	s.regions = w.otherRegions(index)
 	s.wire(seed)
 	core := z.Core
 	core.Seed = cmp.Or(core.Seed, seed)
@@ -76,7 +78,9 @@ func newShard(w *World, index int32) (*shard, error) {
 	}
 	s.generator.start(index)
 	for i := range w.cfg.Changes {
-		s.at(int64(w.cfg.Changes[i].At), event{kind: evChange, ref: int32(i)})
+		if ch := &w.cfg.Changes[i]; ch.Zones.has(int(index)) {
+			s.at(int64(ch.At), event{kind: evChange, ref: int32(i)})
+		}
 	}
 	for _, o := range w.cfg.Outages {
 		if o.Zone == int(index) {
@@ -84,7 +88,9 @@ func newShard(w *World, index int32) (*shard, error) {
 		}
 	}
 	for _, in := range w.cfg.Incidents {
-		s.call(int64(in.At), func() { s.beginIncident(&in) })
+		if in.Zones.has(int(index)) {
+			s.call(int64(in.At), func() { s.beginIncident(&in) })
+		}
 	}
 	s.at(int64(zonesched.TickInterval), event{kind: evTick})
 	return s, nil
@@ -101,7 +107,8 @@ func (s *shard) sendFunctions() {
 	marks := map[string]api.Controls{} // like all newly deployed functions
 	for i := range s.specs {
 		id, f := s.specs[i].ID(), &s.cfg.Functions[i]
-		marks[id] = api.Controls{EagerForwarding: true, ForwardFirstCalls: true, FinishAbandoned: f.hasHangUps()}
+		eager := !f.NoEagerForwarding
+		marks[id] = api.Controls{EagerForwarding: eager, ForwardFirstCalls: eager, FinishAbandoned: f.hasHangUps()}
 		if f.MaxRunning > 0 {
 			limits[id] = f.MaxRunning
 		}
@@ -252,6 +259,7 @@ func (s *shard) digest() *api.Digest {
 	d := &api.Digest{
 		Zone: s.zone, Tier: cfg.Tier, Region: cfg.Region, Site: cfg.Site, Epoch: s.core.Epoch(), Seq: s.digests,
 		Slots: l.Slots, Busy: l.Busy, Queued: l.Queued, Delayed: l.Delayed, Kinds: view.Kinds(api.MaxNodeKinds),
+		SiteRole: cfg.SiteRole, Regions: s.regions,
 	}
 	for _, f := range view.FunctionLoads(s.clock(), api.MaxDigestClasses) {
 		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})
@@ -418,6 +426,12 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 		}
 	case zonesched.ActForward:
 		s.net.sendCall(s.w.zoneAt[a.To], &forward{inv: a.Call, home: s.index, grant: a.GrantID, epoch: a.Epoch})
+	case zonesched.ActCopy: // the data has crossed the link with its call
+		copied := &zonesched.Event{Kind: zonesched.EvCopied, ID: a.ID}
+		s.call(s.now, func() { s.step(copied) })
+	case zonesched.ActCancelForward:
+		to, cancel := s.w.shards[s.w.zoneAt[a.To]], &zonesched.Event{Kind: zonesched.EvCancel, ID: a.ID, Left: a.Left}
+		s.net.send(to.index, controlBytes, evDo, func() { to.step(cancel) })
 	case zonesched.ActPing:
 		s.net.send(s.w.zoneAt[a.To], controlBytes, evPing, &wire.Ping{From: s.zone, ID: a.ID})
 	case zonesched.ActGrant:

@@ -36,6 +36,8 @@ type Step struct {
 
 // World has zones and their nodes. If there are several zones, it also has a coordinator.
 type World struct {
+	eventsBefore uint64 // the last window
+
 	cfg      Config
 	shards   []*shard // one per zone
 	coord    *coord   // nil if there is one zone
@@ -167,11 +169,17 @@ func (w *World) heaps() []*eventLoop {
 	return all
 }
 
+// minParallelEvents is how many events the last window must have had for goroutines to be worth their start.
+const minParallelEvents = 128
+
 // window lets every shard execute its events before stop. It does not matter which goroutine does it, because shards
 // share no data that changes.
 func (w *World) window(stop int64) {
 	workers := min(runtime.GOMAXPROCS(0), len(w.shards))
-	if workers == 1 {
+	events := w.Events()
+	isSmall := events-w.eventsBefore < minParallelEvents
+	w.eventsBefore = events
+	if workers == 1 || isSmall {
 		for _, s := range w.shards {
 			s.runUntil(stop)
 		}

@@ -58,6 +58,9 @@ func TestCallersInIncidents(t *testing.T) {
 		"hung server is replaced":  {"concurrency: 4, timeout: 3s,", "", long, "!1:3 1:2"},
 		"route's callers hang up":  {"routes: [{name: a, hang_up: 3s}],", "", brief, "!1:3 1:0"},
 		"asynchronous route stays": {"routes: [{name: a, async: true}],", "hang_up: 3s", brief, "1:4 1:0"},
+		"handler fails":            {"", "", "{kind: fail, at: 19s, for: 5s, zone: z}", "!1:0 1:0"},
+		"server fails":             {"concurrency: 4,", "", "{kind: fail, at: 19s, for: 5s}", "!1:0 1:0"},
+		"bad requests":             {"errors: 1,", "", "", "!1:0 !1:0"},
 		"retry succeeds":           {"concurrency: 4,", "hang_up: 3s, attempts: 3", brief, "2:4 1:0"},
 		"attempts run out":         {"concurrency: 4,", "hang_up: 3s, attempts: 2", long, "!2:6 1:0"},
 		"asynchronous call stays":  {"", "hang_up: 3s, async: 1", brief, "1:4 1:0"},
@@ -84,6 +87,7 @@ func TestInvalidIncidents(t *testing.T) {
 	for _, gaps := range [][]any{
 		{"max_running: -1,", "", ""},
 		{"", "attempts: 11", ""},
+		{"", "", "{kind: fail, for: 1s, zone: none}"},
 		{"routes: [{name: a, burst: 3}],", "", ""},
 		{"", "", "{kind: fire, for: 1s}"},
 		{"", "", "{kind: stuck}"},
@@ -118,5 +122,23 @@ zones: [{name: z, nodes: [{count: 1, slots: 1, cores: 1, by_use: true, accelerat
 		if len(took) != 20 || took[19] != want {
 			t.Errorf("%s: calls took %v, want %v for the last", function, took, want)
 		}
+	}
+}
+
+func TestInputsOfASiteCrossItsLinkOnce(t *testing.T) {
+	var took []time.Duration
+	visit(t, `
+name: inputs
+duration: 30s
+network: {links: [{from: shop, to: hub, mbps: 8}]}
+objects: [{name: images, count: 1, size: 1MB}]
+functions: [{name: f, sites: [hub], run: 5ms, calls: {callers: [{at: 5s, count: 1}], every: 20s, objects: images}}]
+zones: [{name: shop, site: true, nodes: [{count: 1}]}, {name: hub, share: 0, nodes: [{count: 1}]}]
+incidents: [{kind: stuck, for: 1m, zone: shop}]
+`, 1, func(v *sim.Visit, _ api.Code, now time.Duration) {
+		took = append(took, (now - v.Began).Round(time.Second))
+	})
+	if fmt.Sprint(took) != "[1s 0s]" {
+		t.Error(took)
 	}
 }

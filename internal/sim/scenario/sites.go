@@ -58,6 +58,15 @@ func (s *Scenario) zonesNamed(name string) (at []int) {
 	return at
 }
 
+// zoneSet is like zonesNamed, but an empty name means all zones.
+func (s *Scenario) zoneSet(name string) (sim.ZoneSet, error) {
+	zones := s.zonesNamed(name)
+	if name != "" && len(zones) == 0 {
+		return nil, fmt.Errorf("%w: zone %.60q: want the name of a zone or a group", api.ErrInvalid, name)
+	}
+	return zones, nil
+}
+
 // places returns sim.Function.Places.
 func (s *Scenario) places(f *Function) (map[string]sim.Place, error) {
 	places := map[string]sim.Place{}
