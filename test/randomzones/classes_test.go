@@ -2,7 +2,6 @@ package randomzones
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -100,10 +99,9 @@ func (d *duel) findHarms(ctx context.Context, own, other build) (harms []harm, _
 		}
 	}
 	for seed := uint64(2); seed <= lastHarmSeed && len(harms) > 0; seed++ {
-		ours, ownErr := own(ctx, d.zone, rubato, seed)
-		theirs, otherErr := other(ctx, d.zone, d.rival, seed)
-		if err := errors.Join(ownErr, otherErr); err != nil {
-			return nil, fmt.Errorf("seed %d: %w", seed, err)
+		ours, theirs, err := d.rerun(ctx, own, other, seed)
+		if err != nil {
+			return nil, err
 		}
 		for i, h := range harms {
 			harms[i] = harm{h.class, h.own.plus(ours.Classes[h.class]), h.other.plus(theirs.Classes[h.class])}
@@ -127,7 +125,7 @@ func reportHarms(w io.Writer, verdicts []*verdict) (zones int) {
 func TestOnlyAClearHarmThatRepeatsIsConfirmed(t *testing.T) {
 	usual, slow := served{100, 85, 40, 200}, served{100, 85, 400, 200}
 	run := func(bySeed ...served) build {
-		return func(_ context.Context, _ *zone, _ contender, seed uint64) (outcome, error) {
+		return func(_ context.Context, _ workload, _ contender, seed uint64) (outcome, error) {
 			return outcome{Classes: map[string]served{"a": bySeed[min(int(seed), len(bySeed))-1]}}, nil
 		}
 	}

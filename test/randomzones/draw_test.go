@@ -75,6 +75,13 @@ type group struct {
 	tenant            string
 	routes            []route
 	needsGPU, batches bool
+
+	// Only fleets have these.
+	payloadMB, responseMB float64
+	atHub                 float64 // multiplies its run time, since its database is near or far
+	errors                float64
+	isOld                 bool // it lacks eager forwarding
+	placement             placement
 }
 
 func sum[T any](all []T, of func(*T) float64) (total float64) {

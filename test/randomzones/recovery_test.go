@@ -67,7 +67,7 @@ func (s service) isWorseThan(control service) bool {
 
 // serve simulates a zone, and returns the service of the judged requests: by function, by group and of the whole zone.
 func serve(ctx context.Context, z *zone, seed uint64) (map[string]service, error) {
-	cfg, err := z.config(rubato, seed)
+	cfg, err := configOf(z, rubato, seed)
 	if err != nil {
 		return nil, err
 	}
@@ -235,7 +235,7 @@ func TestIncidentsAreValid(t *testing.T) {
 	for seed := range uint64(100) {
 		z := draw(seed)
 		z.drawIncident()
-		if _, err := z.config(rubato, 1); err != nil {
+		if _, err := configOf(z, rubato, 1); err != nil {
 			t.Fatalf("zone %d: %v\n%s", seed, err, z.yaml(false))
 		}
 	}

@@ -3,6 +3,7 @@ package randomzones
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -17,29 +18,48 @@ const lossRatio, severeRatio = 1.1, 1.5
 
 // duel compares Rubato with one other contender in one zone.
 type duel struct {
-	zone       *zone
-	rival      contender
-	own, other outcome // on the first seed
+	zone  *zone
+	rival contender
+	// In a fleet, both sides have Rubato's policy, and the rival is another placement. Both are nil for a zone.
+	ours, theirs *fleet
+	own, other   outcome // on the first seed
 	// confirmed is the ratio on further seeds, if Rubato loses there too; otherwise 0.
 	confirmed float64
 }
 
-func (d duel) ratio() float64 { return d.zone.score(d.own) / d.zone.score(d.other) }
+func (d duel) ratio() float64 { return d.ratioOf(d.own, d.other) }
+
+func (d duel) ratioOf(own, other outcome) float64 {
+	if d.theirs != nil {
+		other.MeanMs += d.theirs.addedMs
+	}
+	return d.zone.score(own) / d.zone.score(other)
+}
+
+// rerun simulates both sides with another seed.
+func (d *duel) rerun(ctx context.Context, own, other build, seed uint64) (ours, theirs outcome, _ error) {
+	ownLoad, otherLoad, rival := workload(d.zone), workload(d.zone), d.rival
+	if d.theirs != nil {
+		ownLoad, otherLoad, rival = d.ours, d.theirs, rubato
+	}
+	ours, ownErr := own(ctx, ownLoad, rubato, seed)
+	theirs, otherErr := other(ctx, otherLoad, rival, seed)
+	if err := errors.Join(ownErr, otherErr); err != nil {
+		return ours, theirs, fmt.Errorf("against %s, seed %d: %w", d.rival.policy, seed, err)
+	}
+	return ours, theirs, nil
+}
 
 // confirm repeats a loss on the seeds 2 and 3, since noise favors a rival that was chosen in hindsight. Rubato must
 // lose on the first of them, and in the geometric mean of both.
 func (d *duel) confirm(ctx context.Context, own, other build) error {
 	ratio, product := d.ratio(), 1.0
 	for runs := uint64(1); runs <= 2 && ratio > lossRatio; runs++ {
-		ours, err := own(ctx, d.zone, rubato, 1+runs)
+		ours, theirs, err := d.rerun(ctx, own, other, 1+runs)
 		if err != nil {
-			return fmt.Errorf("rubato, seed %d: %w", 1+runs, err)
+			return err
 		}
-		theirs, err := other(ctx, d.zone, d.rival, 1+runs)
-		if err != nil {
-			return fmt.Errorf("%s, seed %d: %w", d.rival.policy, 1+runs, err)
-		}
-		product *= d.zone.score(ours) / d.zone.score(theirs)
+		product *= d.ratioOf(ours, theirs)
 		ratio = math.Pow(product, 1/float64(runs))
 	}
 	if ratio > lossRatio {
@@ -70,14 +90,16 @@ func judge(ctx context.Context, z *zone, other build, contenders []contender) (*
 		}
 		v.each = append(v.each, duel{zone: z, rival: c, own: own, other: theirs})
 	}
+	return v, v.conclude(ctx, other)
+}
+
+// conclude finds the best rival, and confirms a loss against it.
+func (v *verdict) conclude(ctx context.Context, other build) (err error) {
 	v.best = slices.MaxFunc(v.each, func(a, b duel) int { return cmp.Compare(a.ratio(), b.ratio()) })
 	if v.best.rival == rubato {
 		v.harms, err = v.best.findHarms(ctx, thisBuild, other)
-		if err != nil {
-			return nil, err
-		}
 	}
-	return v, v.best.confirm(ctx, thisBuild, other)
+	return errors.Join(err, v.best.confirm(ctx, thisBuild, other))
 }
 
 // report prints a table and the confirmed losses, and returns those, the worst first.

@@ -53,10 +53,15 @@ func (z *zone) score(o outcome) float64 {
 	return o.MeanMs*(1-o.Lost) + 1000*max(30, 100*run)*o.Lost
 }
 
-// build simulates a zone with one build of the scheduler.
-type build func(ctx context.Context, z *zone, c contender, seed uint64) (outcome, error)
+// workload is a zone or a fleet.
+type workload interface {
+	yaml(tinyForest bool) string
+}
 
-func (z *zone) config(c contender, seed uint64) (sim.Config, error) {
+// build simulates a workload with one build of the scheduler.
+type build func(ctx context.Context, z workload, c contender, seed uint64) (outcome, error)
+
+func configOf(z workload, c contender, seed uint64) (sim.Config, error) {
 	s, err := scenario.Read(strings.NewReader(z.yaml(!c.usesForest)))
 	if err != nil {
 		return sim.Config{}, err
@@ -69,8 +74,8 @@ func (z *zone) config(c contender, seed uint64) (sim.Config, error) {
 }
 
 // thisBuild also checks the run's invariants and its waits.
-func thisBuild(ctx context.Context, z *zone, c contender, seed uint64) (outcome, error) {
-	cfg, err := z.config(c, seed)
+func thisBuild(ctx context.Context, z workload, c contender, seed uint64) (outcome, error) {
+	cfg, err := configOf(z, c, seed)
 	if err != nil {
 		return outcome{}, err
 	}
@@ -79,6 +84,9 @@ func thisBuild(ctx context.Context, z *zone, c contender, seed uint64) (outcome,
 		return outcome{}, err
 	}
 	end, check := cfg.Streams[0].Until, idleCheck{contender: c}
+	if len(cfg.Zones) > 1 { // the check of waits is for single zones
+		w.Run(end)
+	}
 	for w.Now() < end {
 		w.Run(min(w.Now()+zonesched.TickInterval, end))
 		if err := check.observe(w.Now(), w.IdleWaits(0)); err != nil {
@@ -138,7 +146,7 @@ func otherBuild(program, cache string) (build, error) {
 		return nil, err
 	}
 	cache = filepath.Join(cache, api.SHA256(binary))
-	return func(ctx context.Context, z *zone, c contender, seed uint64) (o outcome, _ error) {
+	return func(ctx context.Context, z workload, c contender, seed uint64) (o outcome, _ error) {
 		text := z.yaml(!c.usesForest)
 		file := filepath.Join(cache, api.SHA256(fmt.Append(nil, "classes", text, c.policy, seed)))
 		if cached, err := os.ReadFile(file); err == nil && json.Unmarshal(cached, &o) == nil {

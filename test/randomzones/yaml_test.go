@@ -36,18 +36,7 @@ func (z *zone) yaml(tinyForest bool) string {
 	if tinyForest {
 		fmt.Fprint(w, "  trees: 1\n  window: 64\n")
 	}
-	fmt.Fprint(w, "objects:\n")
-	for i, g := range z.groups {
-		if g.objects > 0 {
-			fmt.Fprintf(w, "  - {name: %c, count: %g, size: %.3fMB, spread: 0.5, zipf: %.2f}\n",
-				'a'+i, g.objects, g.objectMB, g.objectZipf)
-		}
-	}
-	fmt.Fprint(w, "functions:\n")
-	for i := range z.groups {
-		z.groups[i].write(w, rune('a'+i))
-		z.writeCalls(w, &z.groups[i], rune('a'+i))
-	}
+	z.writeFunctions(w)
 	fmt.Fprintf(w, "zones:\n  - name: main\n    store_mbps: %.0f\n    nodes:\n", z.storeMbps)
 	for i := range z.classes {
 		z.writeNodes(w, &z.classes[i])
@@ -66,6 +55,21 @@ func (z *zone) yaml(tinyForest bool) string {
 		fmt.Fprint(w, z.incident.yaml)
 	}
 	return w.String()
+}
+
+func (z *zone) writeFunctions(w io.Writer) {
+	fmt.Fprint(w, "objects:\n")
+	for i, g := range z.groups {
+		if g.objects > 0 {
+			fmt.Fprintf(w, "  - {name: %c, count: %g, size: %.3fMB, spread: 0.5, zipf: %.2f}\n",
+				'a'+i, g.objects, g.objectMB, g.objectZipf)
+		}
+	}
+	fmt.Fprint(w, "functions:\n")
+	for i := range z.groups {
+		z.groups[i].write(w, rune('a'+i))
+		z.writeCalls(w, &z.groups[i], rune('a'+i))
+	}
 }
 
 func (z *zone) duration() float64 {
@@ -92,6 +96,11 @@ func (g *group) write(w io.Writer, name rune) {
 	line(g.deadline > 0, "deadline: %s", ms(g.deadline))
 	line(g.hasRoutes, "routes: [{name: short, share: 9, run: %s}, {name: long, run: %s}]", ms(g.run/2), ms(g.run*5.5))
 	line(g.tenant != "", "tenant: %s", g.tenant)
+	line(g.responseMB > 0, "response: %.3fMB", g.responseMB)
+	line(g.atHub > 0, "in: {hub: {run: %g}}", g.atHub)
+	line(g.errors > 0, "errors: %g", g.errors)
+	line(g.isOld, "eager_forwarding: false")
+	line(g.placement == onlyAtHub, "sites: [hub]")
 	line(g.needsGPU, "accelerator: gpu")
 	line(g.batches, "batching: true")
 	line(len(g.routes) > 0, "routes: [%s]", routesYAML(g.routes))
@@ -113,6 +122,12 @@ func (z *zone) writeCalls(w io.Writer, g *group, name rune) {
 	}
 	if g.objects > 0 {
 		fmt.Fprintf(w, ", objects: %c", name)
+	}
+	if g.payloadMB > 0 {
+		fmt.Fprintf(w, ", payload: %.3fMB, payload_spread: 0.5", g.payloadMB)
+	}
+	if g.placement == onlyLocal {
+		fmt.Fprint(w, ", local: true")
 	}
 	if g.attempts > 0 {
 		fmt.Fprintf(w, ", hang_up: %s, attempts: %g", ms(g.hangUp), g.attempts)

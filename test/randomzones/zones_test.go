@@ -35,6 +35,10 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if *showFlag > 0 && *familyFlag != "" {
+		fmt.Print(shownFleet().yaml(false))
+		return
+	}
 	if *showFlag > 0 {
 		z := draw(*showFlag)
 		if *incidentsFlag {
@@ -62,6 +66,47 @@ func parseSeeds(text string) (seeds []uint64, _ error) {
 	return seeds, nil
 }
 
+// comparesRules reports whether another build's rule replaces the rivals.
+func comparesRules() bool { return *baseFlag != "" && !*rivalFlag }
+
+// baseBuild returns the build that runs the rivals.
+func baseBuild(t *testing.T) build {
+	if *baseFlag == "" {
+		return thisBuild
+	}
+	other, err := otherBuild(*baseFlag, filepath.Join(os.TempDir(), "rubato-random-zones"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return other
+}
+
+// judgeAll judges the seeds on all cores, and leaves out those with an error.
+func judgeAll[T any](t *testing.T, seeds []uint64, judge func(seed uint64) (*T, error)) []*T {
+	verdicts := make([]*T, len(seeds))
+	var running errgroup.Group
+	running.SetLimit(runtime.GOMAXPROCS(0))
+	for i, seed := range seeds {
+		running.Go(func() error {
+			v, err := judge(seed)
+			switch {
+			case errors.Is(err, errOtherBuild):
+				fmt.Printf("seed %d is left out: %v\n", seed, err)
+			case err != nil:
+				t.Errorf("seed %d: %v", seed, err)
+			default:
+				verdicts[i] = v
+			}
+			return nil
+		})
+		if (i+1)%20 == 0 {
+			fmt.Fprintf(os.Stderr, "%d of %d\n", i+1, len(seeds))
+		}
+	}
+	_ = running.Wait() // each seed has reported its own error
+	return slices.DeleteFunc(verdicts, func(v *T) bool { return v == nil })
+}
+
 // allowedLosses is the share of confirmed losses that passes. About half of it is usual, and new seeds vary.
 const allowedLosses = 0.1
 
@@ -72,43 +117,18 @@ func TestRandomZones(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, contenders := build(thisBuild), rivals
-	if *baseFlag != "" {
-		other, err = otherBuild(*baseFlag, filepath.Join(os.TempDir(), "rubato-random-zones"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !*rivalFlag {
-			contenders = []contender{rubato}
-		}
+	other, contenders := baseBuild(t), rivals
+	if comparesRules() {
+		contenders = []contender{rubato}
 	}
-	verdicts := make([]*verdict, len(seeds))
-	var running errgroup.Group
-	running.SetLimit(runtime.GOMAXPROCS(0))
-	for i, seed := range seeds {
-		running.Go(func() error {
-			v, err := judge(t.Context(), draw(seed), other, contenders)
-			switch {
-			case errors.Is(err, errOtherBuild):
-				fmt.Printf("zone %d is left out: %v\n", seed, err)
-			case err != nil:
-				t.Errorf("zone %d: %v", seed, err)
-			default:
-				verdicts[i] = v
-			}
-			return nil
-		})
-		if (i+1)%20 == 0 {
-			fmt.Fprintf(os.Stderr, "%d of %d zones\n", i+1, len(seeds))
-		}
-	}
-	_ = running.Wait() // each zone has reported its own error
-	verdicts = slices.DeleteFunc(verdicts, func(v *verdict) bool { return v == nil })
+	verdicts := judgeAll(t, seeds, func(seed uint64) (*verdict, error) {
+		return judge(t.Context(), draw(seed), other, contenders)
+	})
 	losses := report(os.Stdout, verdicts)
 	if len(verdicts) == 0 || float64(len(losses)) > allowedLosses*float64(len(verdicts)) {
 		t.Errorf("%d losses in %d zones; repeat with: make random-zones ZONES=%s", len(losses), len(verdicts), zones)
 	}
-	if *baseFlag != "" && !*rivalFlag && reportHarms(os.Stdout, verdicts) > 0 {
+	if comparesRules() && reportHarms(os.Stdout, verdicts) > 0 {
 		t.Error("fix each harmed class, or state the trade")
 	}
 }
@@ -156,7 +176,7 @@ func TestWaitBeyondThePolicysLimitIsFound(t *testing.T) {
 
 func TestOnlyALossThatRepeatsIsConfirmed(t *testing.T) {
 	takes := func(bySeed [3]float64) build {
-		return func(_ context.Context, _ *zone, _ contender, seed uint64) (outcome, error) {
+		return func(_ context.Context, _ workload, _ contender, seed uint64) (outcome, error) {
 			return outcome{MeanMs: bySeed[seed-1]}, nil
 		}
 	}
