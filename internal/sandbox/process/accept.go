@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// queueInterval is the longest pause between two looks at the accept queue of a server that loads.
-	queueInterval = 25 * time.Millisecond
+	// queueInterval is the longest pause between two looks at the accept queue of a server that loads. A look
+	// takes milliseconds of CPU time, and most servers end the wait sooner by closing the connection.
+	queueInterval = 250 * time.Millisecond
 	// acceptTimeout limits the wait for an accept if the start timeout is longer, so that the deployment does not fail.
 	acceptTimeout = zoneview.StageTimeout / 2
 	// resetTimeout limits the wait for a reset after the listener has disappeared. The listener of a process that exits
