@@ -18,6 +18,7 @@ type object struct {
 	present bool
 	pins    int // calls that use it; while there are any, it is not evicted
 	waiting []*run
+	tenant  string        // of the call that has caused its fetch
 	fetchAt time.Time     // when its fetch began
 	lruElem *list.Element // in Node.used
 	// Of entries of the S3 proxy: when a use last counted for popularity, and until when it is evicted last.

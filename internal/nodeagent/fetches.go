@@ -8,7 +8,7 @@ import (
 // A fetch continues after its callers have left, since their retries need the same input. But on a full link, each
 // further fetch slows all others down, until none completes before its caller leaves. So while abandoned fetches are in
 // progress, new ones of similar or larger size are deferred. The newest of these begins first, and one whose callers
-// have left too never begins.
+// have left too never begins. A tenant defers only its own fetches, since the link may be idle and the source slow.
 const (
 	// maxAbandoned is the number of abandoned fetches from which others are deferred.
 	maxAbandoned = 2
@@ -27,7 +27,8 @@ type fetches struct{ running, deferred []*object }
 func (f *fetches) defers(now time.Time, o *object) bool {
 	abandoned := 0
 	for _, other := range f.running {
-		if other.pins == 0 && other.bytes <= similarSize*o.bytes && now.Sub(other.fetchAt) < defersFor {
+		competes := other.tenant == o.tenant && other.bytes <= similarSize*o.bytes
+		if other.pins == 0 && competes && now.Sub(other.fetchAt) < defersFor {
 			abandoned++
 		}
 	}
@@ -36,6 +37,7 @@ func (f *fetches) defers(now time.Time, o *object) bool {
 
 // fetch begins or defers the fetch of an input of r.
 func (n *Node) fetch(o *object, r *run, out []Action) []Action {
+	o.tenant = r.m.Fn.Tenant
 	if n.fetches.defers(n.now, o) {
 		n.fetches.deferred = append(n.fetches.deferred, o)
 		n.bytes -= o.bytes // it must not evict anything yet

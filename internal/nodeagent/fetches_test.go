@@ -48,3 +48,21 @@ func TestAbandonedFetchesDeferOthers(t *testing.T) {
 		t.Errorf("%d bytes are counted", b.n.bytes)
 	}
 }
+
+func TestAbandonedFetchesDeferNoOtherTenant(t *testing.T) {
+	b := newBed(t, func(c *Config) { c.MemoryMB = 1 << 16 })
+	for _, c := range []struct {
+		tenant, key string
+		want        bool
+	}{{"one", "a", true}, {"one", "b", true}, {"one", "c", false}, {"two", "d", true}} {
+		acts := b.run(c.key, "f", func(m *wire.Run) {
+			m.Fn.Tenant = c.tenant
+			m.Call.Inputs = []api.Object{{Key: c.key, Bytes: 1000}}
+		})
+		began := slices.ContainsFunc(acts, func(a Action) bool { return a.Kind == ActFetch })
+		if began != c.want {
+			t.Errorf("%+v: the fetch began: %v", c, began)
+		}
+		b.step(Event{Kind: EvCancel, ID: c.key, Epoch: b.n.Epoch()})
+	}
+}
