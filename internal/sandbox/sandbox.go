@@ -146,6 +146,9 @@ type Server interface {
 	Accepts(ctx context.Context) bool
 	// Overdue reports whether the server counts as started only because it still loaded at the timeout.
 	Overdue() bool
+	// Silent reports whether a single server seems to hang, but is kept since its requests may be long polls. It is
+	// fast, and safe for concurrent use.
+	Silent() bool
 }
 
 // Metered is a Sandbox that reports its resource usage.

@@ -121,7 +121,8 @@ func (d *Daemon) heartbeat() *wire.Heartbeat {
 	remarks := d.checkLeader()
 	if d.deps.HealthCheck != nil {
 		hb.HealthCheck = d.deps.HealthCheck()
-		hb.HealthCheck.Remarks = slices.Concat(remarks, d.serverRemarks(), hb.HealthCheck.Remarks, d.peerRemarks())
+		hb.HealthCheck.Remarks = slices.Concat(remarks, d.serverRemarks(), hb.HealthCheck.Remarks, d.peerRemarks(),
+			d.boxes.silenceRemarks())
 		hb.HealthCheck.Limit()
 	}
 	return hb

@@ -38,6 +38,7 @@ type sandboxes struct {
 type box struct {
 	sb        sandbox.Sandbox // set once, before the first call
 	arn       string          // of its function
+	function  string          // its Function.ID
 	closed    bool            // closed before it had started
 	output    *boxOutput
 	readiness *readiness // after its last result; nil if there was none, or if the sandbox cannot tell
@@ -70,6 +71,7 @@ func (s *sandboxes) prepare(ctx context.Context, fn *api.Function) error {
 func (s *sandboxes) start(id uint64, run *wire.Run) {
 	fn := &run.Fn
 	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name), mask: newMask(run.Secrets), caller: s.nested.newCaller(id, run)}
+	b.function = fn.ID()
 	b.output = s.newOutput(id, fn, b.mask)
 	s.boxes[id] = b
 	s.loop.tasks.Go(func() {

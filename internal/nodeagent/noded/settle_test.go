@@ -40,6 +40,7 @@ func (s mortalServer) Usage() (sandbox.Usage, error) {
 
 func (s mortalServer) Accepts(context.Context) bool { return s.accepts }
 func (s mortalServer) Overdue() bool                { return !s.accepts }
+func (s mortalServer) Silent() bool                 { return false }
 
 func TestFirstVersionOfAServerMustStayUp(t *testing.T) {
 	for _, tc := range []struct {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -21,8 +22,9 @@ import (
 // stops work on a disconnect. Its response to /stream never completes.
 type pollServer struct {
 	*webServer
-	t    *testing.T
-	open atomic.Int32 // requests
+	t      *testing.T
+	method string
+	open   atomic.Int32 // requests
 }
 
 type pipeListener struct {
@@ -69,7 +71,7 @@ func (s *pollServer) get(target string) (*sandbox.Result, error) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	defer cancel()
 	defer time.AfterFunc(4*time.Second, cancel).Stop()
-	return s.Invoke(ctx, &sandbox.Call{HTTP: &api.HTTPRequest{Method: "GET", Target: target}})
+	return s.Invoke(ctx, &sandbox.Call{HTTP: &api.HTTPRequest{Method: s.method, Target: target}})
 }
 
 // leave abandons n requests, one after the other.
@@ -175,18 +177,96 @@ func TestAbandonedRequestsOfASilentServer(t *testing.T) {
 			}
 		},
 	} {
+		t.Run(name, func(t *testing.T) { withPollServer(t, api.Extras{}, scene) })
+	}
+}
+
+func withPollServer(t *testing.T, extras api.Extras, scene func(*pollServer)) {
+	synctest.Test(t, func(t *testing.T) {
+		ln := pipeListener{conns: make(chan net.Conn)}
+		fn := &api.Function{Timeout: 30 * time.Second, Extras: extras}
+		b := &box{fn: fn, listener: ln, out: &output{tail: stage.NewTail(1024)}, quota: &quota{}}
+		s := &pollServer{t: t, webServer: newWebServer(b), method: http.MethodGet}
+		server := &http.Server{Handler: s}
+		go func() { _ = server.Serve(ln) }()
+		defer func() { _ = server.Close() }()
+		defer synctest.Wait() // after a failure, Close would block while the server accepts a connection
+		scene(s)
+		s.wantOpen(0)
+	})
+}
+
+const longPoll = "/poll?1000h"
+
+func (s *pollServer) complete(target string) {
+	s.t.Helper()
+	_, err := s.get(target)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *pollServer) wantSilent(want bool) {
+	s.t.Helper()
+	if got := s.Silent(); got != want {
+		s.t.Fatalf("reported as silent: %v, want %v", got, want)
+	}
+}
+
+func TestLongPollsKeepASingleServer(t *testing.T) {
+	for name, history := range map[string]func(*pollServer){
+		"no response yet": func(*pollServer) {},
+		"another path":    (*pollServer).wantResponse,
+		"another method": func(s *pollServer) {
+			s.method = http.MethodPost
+			s.complete("/poll")
+			s.method = http.MethodGet
+		},
+		"slow once": func(s *pollServer) {
+			s.complete("/poll")
+			s.complete("/poll?2s")
+			s.complete("/poll")
+		},
+		"abandoned once": func(s *pollServer) {
+			s.leave(1, longPoll)
+			s.complete("/poll")
+		},
+		"too many routes": func(s *pollServer) {
+			for i := range maxRoutes {
+				s.complete("/" + strconv.Itoa(i))
+			}
+			s.complete("/poll")
+		},
+	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				ln := pipeListener{conns: make(chan net.Conn)}
-				fn := &api.Function{Timeout: 30 * time.Second}
-				b := &box{fn: fn, listener: ln, out: &output{tail: stage.NewTail(1024)}, quota: &quota{}}
-				s := &pollServer{t: t, webServer: newWebServer(b)}
-				server := &http.Server{Handler: s}
-				go func() { _ = server.Serve(ln) }()
-				defer func() { _ = server.Close() }()
-				scene(s)
+			withPollServer(t, api.Extras{SingleServer: true}, func(s *pollServer) {
+				history(s)
+				s.leave(5, longPoll)
+				s.wantSilent(false)
+				s.leave(100, longPoll)
 				s.wantOpen(0)
+				s.wantSilent(true)
+				s.wantResponse()
+				s.wantSilent(false)
 			})
 		})
 	}
+}
+
+func TestHealthChecksReplaceAHungSingleServer(t *testing.T) {
+	withPollServer(t, api.Extras{SingleServer: true}, func(s *pollServer) {
+		s.fallSilent()
+		s.leave(3, longPoll)
+		s.leave(1, neverResponds)
+		s.wantReplacement()
+	})
+}
+
+func TestAnyRouteProbesOtherServers(t *testing.T) {
+	withPollServer(t, api.Extras{}, func(s *pollServer) {
+		s.fallSilent()
+		s.leave(1, longPoll)
+		s.wantSilent(false)
+		s.wantReplacement()
+	})
 }

@@ -39,6 +39,9 @@ var (
 
 func newWebServer(b *box) *webServer {
 	s := &webServer{concurrent: concurrent{box: b}}
+	if b.fn.SingleServer {
+		s.silence.routes = routes{}
+	}
 	s.proxy = webproxy.New(s.dial, b.fn.CallsPerSandbox(), func() {
 		s.stall.progress()
 		s.silence.progress()
@@ -87,6 +90,9 @@ func (s *webServer) awaitListen(ctx context.Context) error {
 // Accepts implements sandbox.Server.
 func (s *webServer) Accepts(ctx context.Context) bool { return s.proxy.Accepts(ctx) }
 
+// Silent implements sandbox.Server.
+func (s *webServer) Silent() bool { return s.silence.spared.Load() }
+
 // Invoke sends the call as a request.
 func (s *webServer) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Result, error) {
 	if s.silence.hung.Load() {
@@ -106,7 +112,9 @@ func (s *webServer) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Resul
 		return nil, sandbox.Recoverable(err)
 	}
 	began, res := time.Now(), &sandbox.Result{}
-	switch err := s.send(ctx, r, res, remove); {
+	err = s.send(ctx, r, res, remove)
+	s.silence.record(r.Route, began, err == nil && res.Rest == nil)
+	switch {
 	case err == nil:
 		return res, nil
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -124,7 +132,7 @@ func (s *webServer) Invoke(ctx context.Context, c *sandbox.Call) (*sandbox.Resul
 func (s *webServer) send(ctx context.Context, r *webproxy.Request, res *sandbox.Result, done func()) error {
 	var probe context.Context
 	if !s.fn.NoReplace {
-		probe = s.silence.beginProbe(s.fn.Timeout)
+		probe = s.silence.beginProbe(r.Route, s.fn.Timeout)
 	}
 	if probe == nil {
 		return s.proxy.Do(ctx, r, res, done)

@@ -41,6 +41,9 @@ const (
 
 // Request is a call as an HTTP request.
 type Request struct {
+	// Route is a hash of the method and the path, without the query.
+	Route uint64
+
 	http    *http.Request
 	form    form
 	streams bool // its caller accepts a streamed result
@@ -79,6 +82,7 @@ func NewRequest(c *sandbox.Call, inputsDir string) (_ *Request, err error) {
 		header.Set(api.InputsHeader, inputsDir)
 	}
 	r.setBody(body, c.HTTP)
+	r.Route = api.Hash(r.http.Method + " " + r.http.URL.Path)
 	return r, nil
 }
 
