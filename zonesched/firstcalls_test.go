@@ -87,14 +87,19 @@ func TestAVersionInheritsItsLoadUntilItIsMeasured(t *testing.T) {
 
 func TestAStoppedFirstCallGivesTheNextOneGrace(t *testing.T) {
 	fast, _ := taught(t, 10*time.Millisecond, nil)
+	explained, f := taught(t, 6*time.Second, nil)
+	for _, runMs := range append([]float64{6000}, slices.Repeat([]float64{10}, 100)...) {
+		f.firstCalls.add(wire.TurnLater, runMs)
+	}
 	for name, c := range map[string]struct {
 		w      *wired
 		marked bool
 		stops  int
 	}{
-		"unknown load":     {newWired(t, 1, 1, nil), true, 1},
-		"older function":   {newWired(t, 1, 1, nil), false, 3},
-		"fast first calls": {fast, true, 3},
+		"unknown load":        {newWired(t, 1, 1, nil), true, 1},
+		"older function":      {newWired(t, 1, 1, nil), false, 3},
+		"one slow later call": {explained, true, 2},
+		"fast first calls":    {fast, true, 3},
 	} {
 		w := c.w
 		w.z.fleet.fns["t/f"].marks.FinishAbandoned = c.marked
