@@ -75,8 +75,7 @@ func (n *node) assignSlots(h *holding) {
 			places[r.tagged]--
 		default:
 			places[r.tagged] = guests
-			n.load.shares += api.WholeSlot - r.share
-			r.share = api.WholeSlot
+			n.load.setShare(r, api.WholeSlot)
 		}
 	}
 }

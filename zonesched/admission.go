@@ -32,6 +32,8 @@ func (qu *queue) overLimit(now time.Time, c *call, accepted int) *rejection {
 		return qu.overloaded("%d calls wait in zone %s, its limit for calls of this priority", waiting, qu.cfg.Zone)
 	case ofTenant >= qu.cfg.MaxWaiting/2 && len(qu.tenants.waiting) > 1:
 		return qu.overloaded("%d calls of tenant %s wait, its limit while others wait too", ofTenant, inv.Tenant)
+	case c.isPinnedJob() && qu.hasEnoughJobs(c):
+		return qu.overloaded("%d asynchronous calls wait in zone %s, its limit", qu.cfg.MaxWaiting, qu.cfg.Zone)
 	case c.fn.lacksHeadroom(true) && c.fn.waiting() > qu.cfg.MaxWaiting/headroomPart:
 		return qu.overloaded("%d calls of %s wait, its limit while its running calls are stuck", c.fn.waiting(), inv.Function)
 	}

@@ -3,10 +3,12 @@ package zonesched
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 )
 
 // batch has one sandbox, and a backlog on disk that the zone gets as its window allows.
@@ -14,6 +16,7 @@ type batch struct {
 	*wired
 	keys            []string // of the jobs on disk
 	delivered, done []string
+	budgetMs        int64
 }
 
 func newBatch(t *testing.T, keys []string) *batch {
@@ -31,7 +34,7 @@ func (b *batch) deliver() {
 		}
 		id := fmt.Sprint(b.keys[0], len(b.keys))
 		b.delivered = append(b.delivered, id)
-		inv := &api.Invocation{ID: id, Tenant: "t", Function: "f", Affinity: b.keys[0], Async: true}
+		inv := &api.Invocation{ID: id, Tenant: "t", Function: "f", Affinity: b.keys[0], Async: true, BudgetMs: b.budgetMs}
 		b.toZone(&Event{Kind: EvArrive, Call: inv})
 	}
 }
@@ -70,11 +73,99 @@ func TestLiveCallersPassABacklogWithKeys(t *testing.T) {
 	}
 }
 
-func TestABusyKeyDoesNotStarveAJob(t *testing.T) {
-	b := newBatch(t, append([]string{"a", "rare"}, slices.Repeat([]string{"a"}, 99)...))
-	b.run(maxPasses + 2)
-	if b.in["rare100"] == "" {
+func TestABusyKeyDoesNotStarveJobs(t *testing.T) {
+	b := newBatch(t, append([]string{"a", "x", "y", "z"}, slices.Repeat([]string{"a"}, 199)...))
+	b.run(maxPasses + 5)
+	if b.in["z200"] == "" {
 		t.Error(b.done)
+	}
+}
+
+func TestJobsWithALimitOrADeadlineKeepTheirOrder(t *testing.T) {
+	for _, isLimited := range []bool{true, false} {
+		b := newBatch(t, nil)
+		b.tickAfter(time.Minute) // a new leader holds limited calls
+		if isLimited {
+			f, _ := b.view().Function("t/f")
+			b.toZone(&Event{Kind: EvFunctions, Functions: []api.Function{f}, MaxRunning: map[string]int{"t/f": 20}})
+		} else {
+			b.budgetMs = 60_000
+		}
+		b.keys = sixKeys
+		b.deliver()
+		b.run(4)
+		if fmt.Sprint(b.done) != "[a120 b119 c118 d117]" {
+			t.Errorf("limited %v: %v", isLimited, b.done)
+		}
+	}
+}
+
+func TestJobExpiresWhileItIsSetAside(t *testing.T) {
+	b := newBatch(t, sixKeys)
+	b.arrive(api.Invocation{Async: true, BudgetMs: 1000})
+	b.fireAfter(time.Second)
+	if !slices.Equal(b.codes, []api.Code{api.CodeDeadline}) {
+		t.Error(b.codes)
+	}
+}
+
+func TestJobsThatAreSetAsideGetTheNewestVersion(t *testing.T) {
+	b := newBatch(t, sixKeys)
+	published, _ := b.view().Function("t/f")
+	next := published
+	next.Version++
+	b.toZone(&Event{Kind: EvFunctions, Functions: []api.Function{next}, Published: []api.Function{published}})
+	b.run(1)
+	if c := b.z.queue.waiting[0]; c.fn.spec.Version != next.Version {
+		t.Errorf("%s waits for version %d", c.inv.ID, c.fn.spec.Version)
+	}
+}
+
+// The sites ignore grants, as those of 0.10.0 do.
+func TestBacklogsOfManySitesTakeTurnsAndGetNoCallerRejected(t *testing.T) {
+	const sites = 200
+	b := &batch{wired: newWired(t, 1, 1, func(f *api.Function) { f.Sites = []string{"z"} })}
+	b.z.cfg.MaxWaiting = 400
+	for i := range 8 * sites {
+		site := fmt.Sprint("site", i/8)
+		inv := &api.Invocation{ID: fmt.Sprint(site, "-", i), Tenant: "t", Function: "f", Async: true, Forwarded: site}
+		inv.Sketch = &api.Sketch{Route: 500}
+		b.toZone(&Event{Kind: EvArrive, Call: inv})
+	}
+	if held := b.view().InProgress(); held > 400+sites || len(b.z.queue.backlogged("site199")) != 1 {
+		t.Errorf("the hub has %d jobs, and paces %v", held, b.z.queue.backlogged("site199"))
+	}
+	b.keys = []string{"own"}
+	b.run(1)
+	b.begin("live", "")
+	b.run(2)
+	if b.in["live"] == "" {
+		t.Errorf("the hub's caller has not begun after %v", b.done)
+	}
+	b.run(2 * sites)
+	served := map[string]bool{}
+	for _, id := range b.done {
+		served[strings.Split(id, "-")[0]] = true
+	}
+	if len(served) != sites+2 {
+		t.Errorf("%d senders were served", len(served))
+	}
+}
+
+func TestOnlyABackloggedReceiverPacesJobs(t *testing.T) {
+	for function, wantOpen := range map[string]bool{"t/f": false, "t/other": true} {
+		w := newTwoZones(t, 1, nil)
+		w.redeploy(false, func(f *api.Function) { f.Sites = []string{"core"} })
+		w.step(&Event{Kind: EvGrant, Grant: &wire.Grant{
+			From: "core", To: "z", Epoch: api.Epoch{Generation: 1}, TTLMs: 1000, Backlogged: []uint64{api.Hash(function)},
+		}})
+		w.invoke("job", "f", func(inv *api.Invocation) { inv.Async = true })
+		if _, window := w.view().AsyncWindow([]string{"job"}, 1000); (window > 0) != wantOpen {
+			t.Errorf("beside a backlog of %s, the window is %d", function, window)
+		}
+		if find(w.invoke("live", "f"), ActForward, "live") == nil {
+			t.Errorf("a synchronous call is held back: %s", text(w.acts))
+		}
 	}
 }
 

@@ -27,7 +27,7 @@ const (
 // mechanism that forwards calls asks this function.
 func (pe *peers) eligible(asOf time.Time, c *call, g *grantIn, why purpose) bool {
 	if why == forPin {
-		return c.fn.needsNoGrant() && asOf.Before(g.forAll) && pe.canRun(c, g)
+		return c.fn.needsNoGrant() && asOf.Before(g.forAll) && pe.canRun(c, g) && !c.avoidsZone(asOf, g)
 	}
 	// A call is forwarded only once, so it could not overflow from a zone that is nearly full.
 	if (why == forHome || why == forSpeed) && g.load > maxRemoteLoad {
@@ -37,7 +37,8 @@ func (pe *peers) eligible(asOf time.Time, c *call, g *grantIn, why purpose) bool
 	if (why == forKey || why == forSpeed) && pe.cfg.place().IsRegion() && !pe.isHere(g) {
 		return false
 	}
-	return g.left > 0 && asOf.Before(g.expires) && (!g.inputsOnly || g.hasInputs(c)) && pe.canRun(c, g)
+	isGranted := g.left > 0 && asOf.Before(g.expires) && (!g.inputsOnly || g.hasInputs(c))
+	return isGranted && pe.canRun(c, g) && !c.avoidsZone(asOf, g)
 }
 
 // canRun reports whether a zone could run the call, and has not rejected it.

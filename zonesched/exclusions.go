@@ -18,9 +18,9 @@ func (n *node) takesPrewarms(f *function) bool {
 type checks uint8
 
 const (
-	ifPaused  checks = 1 << iota // not for a node that is offered: it may have been cleared for this very call
-	ifLeaving                    // for a cold start
-	ifStuck                      // for a start at once: the call may still wait for the node
+	ifPaused   checks = 1 << iota // not for a node that is offered: it may have been cleared for this very call
+	ifLeaving                     // for a cold start
+	ifKeptFree                    // for a start at once: the call may still wait for the node
 )
 
 // exclusion returns why n may not take c, or "" if it may.
@@ -40,8 +40,10 @@ func (c *call) exclusion(now time.Time, n *node, also checks) record.Reason {
 		return record.FailedBefore
 	case also&ifLeaving != 0 && n.health.leaving && !n.sandbox(f.h).hasIdle() && c.canStartElsewhere(now):
 		return record.Leaving
-	case also&ifStuck != 0 && c.leavesHeadroom(n):
+	case also&ifKeptFree != 0 && c.leavesHeadroom(n):
 		return record.Headroom
+	case also&ifKeptFree != 0 && c.leavesRoom(now, n):
+		return record.OwnCallers
 	}
 	return ""
 }

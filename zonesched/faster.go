@@ -18,9 +18,10 @@ import (
 
 // remotes is what a function version knows of other zones.
 type remotes struct {
-	zones   []remote
-	workMs  float64   // predicted time of the calls that have stayed here since the last probe
-	probeAt time.Time // no probe before this time
+	zones    []remote
+	subjects []*subject // see sickzones.go
+	workMs   float64    // predicted time of the calls that have stayed here since the last probe
+	probeAt  time.Time  // no probe before this time
 	// forwards counts the calls that have left for speed since the last check, checks the checks that have passed.
 	forwards, checks int
 	calledAt         time.Time // last call that a pin sent to another zone, or would have

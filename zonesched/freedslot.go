@@ -37,7 +37,7 @@ func (qu *queue) slotLeft(now time.Time, n *node, binds bool) {
 		if left == 0 {
 			return
 		}
-		if w.exclusion(now, n, ifStuck) != "" || w.code.withheld && n.sandbox(w.fn.h) == nil {
+		if w.exclusion(now, n, ifKeptFree) != "" || w.code.withheld && n.sandbox(w.fn.h) == nil {
 			continue // such calls must not use up the limit
 		}
 		left--
@@ -61,7 +61,7 @@ const (
 // take runs a waiting call in a freed slot, and records why it was this one.
 func (z *Zone) take(now time.Time, c *call, k policy.Candidate, why record.Freed, out []Action) []Action {
 	n := z.fleet.nodes[k.Node]
-	if next := n.betterJob(now, c); next != nil && z.pricer.offer(now, n, next) != nil {
+	if next := n.heirOf(now, c); next != nil && z.pricer.offer(now, n, next) != nil {
 		z.queue.passOn(now, c, next)
 		c, k = next, *z.pricer.price(now, next)
 	}

@@ -202,6 +202,8 @@ func (pe *peers) whyUnsuitable(now time.Time, c *call, home *grantIn) string {
 	switch {
 	case !home.canRun(c.fn):
 		return record.StayedForbidden
+	case c.avoidsZone(now, home):
+		return record.StayedFailing
 	case !pe.eligible(now, c, home, forHome):
 		return record.StayedFull
 	}

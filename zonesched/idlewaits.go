@@ -18,7 +18,7 @@ func (in *Inspector) IdleWaits(now time.Time) (all []IdleWait) {
 			continue
 		}
 		for i, c := range in.queue.waiting {
-			suits := c.exclusion(now, n, ifStuck) == "" && !c.fn.spec.SingleServer
+			suits := c.exclusion(now, n, ifKeptFree) == "" && !c.fn.spec.SingleServer
 			isHeld := n.needsDownload(now, c.fn, n.sandbox(c.fn.h))
 			// Only the oldest calls decide again when a slot stays free, and speak for those behind them.
 			isChosen := c.fallback != nil || i >= redoScan && c.lane.calls[0].fallback != nil

@@ -14,6 +14,7 @@ import (
 type lane struct {
 	class   class
 	size    uint8 // see sizeOf
+	borrows bool  // see room.go
 	calls   []*call
 	due     []*call // calls with a deadline, the earliest first
 	at      int     // its index in queue.lanes
@@ -38,9 +39,9 @@ func sizeOf(runMs float64) uint8 {
 // joinLane adds a call to its lane.
 func (qu *queue) joinLane(c *call) {
 	f, k, size := c.fn, classOf(c.inv.Priority), sizeOf(c.runMs)
-	i := slices.IndexFunc(f.lanes, func(q *lane) bool { return q.class == k && q.size == size })
+	i := slices.IndexFunc(f.lanes, func(q *lane) bool { return q.class == k && q.size == size && q.borrows == c.borrows() })
 	if i < 0 {
-		i, f.lanes = len(f.lanes), append(f.lanes, &lane{class: k, size: size})
+		i, f.lanes = len(f.lanes), append(f.lanes, &lane{class: k, size: size, borrows: c.borrows()})
 	}
 	if f.waiting() == 0 {
 		qu.functions++

@@ -43,7 +43,8 @@ func (qu *queue) clearNode(now time.Time) {
 		return
 	}
 	old := func(c *call) bool {
-		return now.Sub(c.arrived) > max(minClearWait, duration(2*c.fn.scaleMs())) && !c.fn.lacksHeadroom(true)
+		isHeld := c.fn.lacksHeadroom(true) || c.borrows() && c.lacksRoom(now)
+		return now.Sub(c.arrived) > max(minClearWait, duration(2*c.fn.scaleMs())) && !isHeld
 	}
 	var last *call
 	for left := clearScan; left > 0; {

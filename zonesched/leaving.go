@@ -91,7 +91,7 @@ func (f *function) mustSpare(now time.Time, victims []*holding) bool {
 func (c *call) canStartElsewhere(now time.Time) bool {
 	return c.fn.anyServer(func(n *node) bool {
 		takesStarts := !n.health.leaving && !n.health.diskFailed
-		isEligible := takesStarts && c.exclusion(now, n, ifPaused|ifStuck) == ""
+		isEligible := takesStarts && c.exclusion(now, n, ifPaused|ifKeptFree) == ""
 		return isEligible && n.fitsSandbox(c.fn) && n.slotFor(c.fn, true) && !n.needsDownload(now, c.fn, n.sandbox(c.fn.h))
 	})
 }

@@ -83,7 +83,11 @@ func (pe *peers) elsewhere(now time.Time, c *call) *grantIn {
 			return pe.better(now, c, full.a, full.b)
 		}
 	}
-	return nil
+	if c.avoidedZone == "" || c.takesAnyZone {
+		return nil
+	}
+	c.takesAnyZone, c.avoidedZone = true, ""
+	return pe.elsewhere(now, c)
 }
 
 // sendElsewhere forwards a waiting call that no node here can run. resumed: that zone has it from an earlier leader.

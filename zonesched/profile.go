@@ -16,6 +16,7 @@ type profile struct {
 	open   []openNodes
 	totals totals
 	stuck  stuckLoad
+	own    ownUse
 	// largest is the memory in MB of the largest node in service; below 0: not computed yet.
 	largest int
 	// wanted is how many lanes with waiting calls belong to functions that fit here.

@@ -75,6 +75,7 @@ func (rc *recorder) describe(d *record.Decision, c *call) {
 func (rc *recorder) end(now time.Time, c *call, a *wire.Response) {
 	d := rc.of(now, c)
 	d.Forward, d.Link, d.Copied, d.KeyRank, d.Limit = c.sent, c.compared, c.copied, c.rank, c.limited
+	d.AvoidedZone = c.avoidedZone
 	if a.Code == api.CodeDeadline {
 		node, since := int32(-1), now
 		if c.run.node != nil {
@@ -82,7 +83,7 @@ func (rc *recorder) end(now time.Time, c *call, a *wire.Response) {
 		}
 		d.LookBackCut(now, &c.fn.history, node, since, c.inputBytes)
 	}
-	d.Ended, d.Code, d.Timing, d.TotalMs = true, a.Code, a.Timing, ms(now.Sub(c.arrived))
+	d.Ended, d.Code, d.Timing, d.TotalMs = true, a.Code, a.Timing, ms(now.Sub(d.Arrived))
 	d.Message = record.Brief(a.Message)
 	if a.HTTP != nil {
 		d.HTTPStatus = a.HTTP.Status

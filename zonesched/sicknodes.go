@@ -133,6 +133,7 @@ func (fl *fleet) judge(now time.Time, c *call, a *wire.Response) {
 	if n == nil || f.model != "" || c.version != f.spec.Version || a.Rejected || a.Moved {
 		return
 	}
+	c.judgeHere(now, a)
 	switch {
 	case !failed(a.Code, a.HTTP, a.Result):
 		f.sick.noteKey(c.affinity)

@@ -153,7 +153,7 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 		wait = ms(now.Sub(c.run.at))
 	case c.departure.atEdge && failed(a.Code, a.HTTP, a.Result): // see remote.failures
 		compares = false
-	case a.Code == api.CodeOK:
+	case !failed(a.Code, a.HTTP, a.Result):
 		if c.speedSample.warm {
 			wait += t.InitMs
 		}

@@ -85,8 +85,7 @@ func (n *node) recharge(r *running, share int) {
 		share = api.WholeSlot
 	}
 	if share = min(share, api.WholeSlot); share > 0 && share != r.share {
-		n.load.shares += share - r.share
-		r.share = share
+		n.load.setShare(r, share)
 		n.assignSlots(r.h)
 	}
 }

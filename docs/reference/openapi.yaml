@@ -4163,6 +4163,7 @@ components:
         shadow: {$ref: '#/components/schemas/Shadow'}
         avoided_nodes: {type: array, items: {type: string}, description: Up to five nodes that its function avoids.}
         failed_on: {type: array, items: {type: string}, description: Nodes on which its earlier attempts have failed.}
+        avoided_zone: {type: string, description: A zone in which its route or key fails or hangs.}
         excluded_nodes:
           type: array
           description: The nodes that the decision has looked at and could not use, counted by reason.
@@ -4171,7 +4172,7 @@ components:
             properties:
               reason:
                 type: string
-                description: labels, too_small, paused, disk_failed, avoided, failed_before, leaving or headroom.
+                description: labels, too_small, paused, disk_failed, avoided, failed_before, leaving, headroom or own_callers.
               nodes: {type: integer}
         any_node: {type: boolean, description: 'It could use those nodes, since it risked a rejection.'}
         guarded: {type: boolean, description: The circuit breaker had stopped delays.}
@@ -4307,7 +4308,7 @@ components:
           type: string
           enum:
             [at_home, busy, affinity_key, model, stream, origin, inputs, kept_warm, new_leader, max_running, forbidden,
-             full, far]
+             full, far, failing]
           description: Why the call was not sent to its home. Absent if it was.
     Forward:
       description: Why a call was forwarded to another zone.

@@ -18,6 +18,7 @@ const (
 	FailedBefore Reason = "failed_before"
 	Leaving      Reason = "leaving"
 	Headroom     Reason = "headroom"
+	OwnCallers   Reason = "own_callers"
 )
 
 var reasonTexts = map[Reason]string{
@@ -29,6 +30,7 @@ var reasonTexts = map[Reason]string{
 	FailedBefore: "has failed this call before",
 	Leaving:      "is leaving, and starts no sandbox",
 	Headroom:     "keeps its capacity for others, since this function is stuck (its calls run far longer than usual)",
+	OwnCallers:   "keeps its capacity for this zone's own callers",
 }
 
 // Exclusion counts the nodes that one decision has looked at, and could not use for one reason.

@@ -240,6 +240,9 @@ func (d *Decision) explainSkipped(t *text) {
 	if len(d.Avoided) > 0 {
 		t.say("The function avoids %s, where it has failed much more often than elsewhere.", strings.Join(d.Avoided, ", "))
 	}
+	if d.AvoidedZone != "" {
+		t.say("The call avoided zone %s, where recent calls of its route or key have failed or hung.", d.AvoidedZone)
+	}
 	if len(d.FailedOn) > 0 {
 		t.say("This retry avoids %s, where the call has failed.", strings.Join(d.FailedOn, ", "))
 	}

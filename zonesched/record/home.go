@@ -24,6 +24,7 @@ const (
 	StayedForbidden = "forbidden"
 	StayedFull      = "full"
 	StayedFar       = "far"
+	StayedFailing   = "failing"
 )
 
 var stayedBecause = map[string]string{
@@ -38,6 +39,7 @@ var stayedBecause = map[string]string{
 	StayedLimit:     "its function or tenant has a concurrency limit, which counts per zone",
 	StayedForbidden: "a pin, the tenant's zones or the function's requirements exclude the home",
 	StayedFull:      "the home is nearly full, or this zone has used up the capacity that the home granted",
+	StayedFailing:   "such calls fail or hang in the home",
 	StayedFar:       "the trip would take over a tenth of the function's start",
 }
 

@@ -120,6 +120,8 @@ type Decision struct {
 	Avoided  []string `json:"avoided_nodes,omitempty"`
 	FailedOn []string `json:"failed_on,omitempty"`
 	AnyNode  bool     `json:"any_node,omitempty"`
+	// AvoidedZone is another zone that the call did not use, since its route or key fails or hangs there.
+	AvoidedZone string `json:"avoided_zone,omitempty"`
 	// Excluded has the nodes that were no candidates, or could not start the call although they were free.
 	Excluded Exclusions `json:"excluded_nodes,omitempty"`
 	// Guarded: the circuit breaker had stopped waits. A call that was delayed all the same was a probe.

@@ -1,0 +1,71 @@
+package zonesched
+
+import (
+	"math"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+)
+
+// Nothing is preempted, so another zone's long or stuck calls could hold all of this one. Calls that their sender could
+// have run itself are therefore only borrowers: they leave a part of the nodes free for this zone's own callers. They
+// wait for that instead of being rejected, since a sender of 0.10.0 does not say whether it could run them.
+
+// ownCallersFor is how long after an own call room is kept on the nodes like the one that ran it.
+const ownCallersFor = time.Minute
+
+// ownUse is what the zone's own calls have recently taken of a profile's nodes.
+type ownUse struct {
+	lastAt       time.Time
+	slots, runMs ewma // when each began: the slots of all but borrowers, and its own prediction
+}
+
+func (p *profile) noteOwnCall(now time.Time, c *call) {
+	if !p.hasOwnCallers(now) {
+		p.own = ownUse{slots: ewma{w: 0.02}, runMs: ewma{w: 0.02}}
+	}
+	p.own.lastAt = now
+	p.own.slots.add(max(float64(p.totals.busy)-float64(p.totals.borrowedShares)/api.WholeSlot, 0))
+	p.own.runMs.add(c.takesMs())
+}
+
+// borrows reports whether c has come from a zone that only lacked capacity or speed.
+func (c *call) borrows() bool {
+	return c.inv.Forwarded != "" && !c.inv.NeedsZone && !c.fn.needsNoGrant()
+}
+
+func (p *profile) hasOwnCallers(now time.Time) bool { return now.Sub(p.own.lastAt) < ownCallersFor }
+
+// leavesRoom reports whether c must wait instead of starting on n.
+func (c *call) leavesRoom(now time.Time, n *node) bool {
+	return c.borrows() && n.profile.hasOwnCallers(now) && !n.joinsBusyServer(c.fn) && c.lacksRoom(now)
+}
+
+// lacksRoom reports whether c would leave less than 1/headroomPart of a resource free, in whole calls. Borrowers may
+// always run as many calls as they leave, so that those in a busy zone's queue do not starve.
+//
+// Calls that are far longer than the own ones would take one more slot in each quiet moment, and keep it. So they also
+// leave what the own calls need: their mean number of slots, and two standard deviations of a Poisson load.
+func (c *call) lacksRoom(now time.Time) bool {
+	var all totals
+	f, ownSlots, ownMs := c.fn, 0.0, 0.0
+	for _, p := range f.on {
+		if p.hasOwnCallers(now) {
+			all.add(&p.totals, 1)
+			ownSlots += p.own.slots.v
+			ownMs = max(ownMs, p.own.runMs.v)
+		}
+	}
+	mayBeLong := f.runMs.n == 0 || f.stuck.isStuck || c.takesMs() > max(overdueFactor*ownMs, ms(minOverdue))
+	spareSlots := all.slots - int(math.Round(ownSlots+2*math.Sqrt(ownSlots)))
+	if mayBeLong && all.borrowedShares/api.WholeSlot >= max(spareSlots, all.slots/headroomPart, 1) {
+		return true
+	}
+	lacks := func(free, total int) bool {
+		room := total / headroomPart
+		return room > 0 && free <= room && all.borrowers >= room
+	}
+	memMB, maxCalls := max(f.spec.MemoryMB, 1), all.slots*api.MaxCalls(1)
+	lacksMemory := lacks((all.memMB-all.promisedMB)/memMB, all.memMB/memMB)
+	return lacksMemory || lacks(all.free, all.slots) || lacks(maxCalls-all.calls, maxCalls)
+}

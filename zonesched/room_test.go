@@ -1,0 +1,54 @@
+package zonesched
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/nodeagent"
+)
+
+func TestForwardedCallsLeaveRoomForOwnCallers(t *testing.T) {
+	for name, c := range map[string]struct {
+		slots, sandboxes, ownAtOnce, want int
+		runMs                             uint32
+		pause                             time.Duration
+		needsZone                         bool
+		sites                             []string
+	}{
+		"slots":             {slots: 8, sandboxes: 32, want: 7},
+		"memory":            {slots: 32, sandboxes: 8, want: 7},
+		"small zone":        {slots: 7, sandboxes: 7, want: 7},
+		"no recent caller":  {slots: 8, sandboxes: 8, pause: ownCallersFor, want: 8},
+		"sender has no way": {slots: 8, sandboxes: 8, needsZone: true, want: 8},
+		"pinned":            {slots: 8, sandboxes: 8, sites: []string{"z"}, want: 8},
+		"busy, short calls": {slots: 8, sandboxes: 8, ownAtOnce: 5, want: 7},
+		"busy, long jobs":   {slots: 8, sandboxes: 8, ownAtOnce: 5, runMs: 60_000, want: 3},
+	} {
+		w := newWired(t, 1, c.sandboxes, func(f *api.Function) { f.DelayOff, f.Sites = true, c.sites },
+			func(cfg *nodeagent.Config) { cfg.Slots, cfg.ByUse = c.slots, false })
+		for i := range max(c.ownAtOnce, 1) {
+			w.begin(fmt.Sprint("own", i), "")
+		}
+		for i := range max(c.ownAtOnce, 1) {
+			w.end(fmt.Sprint("own", i))
+		}
+		w.tickAfter(c.pause)
+		w.z.grantor.given["far"] = &grantOut{left: 100, expires: w.now.Add(time.Hour)}
+		for i := range 12 {
+			w.toZone(&Event{Kind: EvArrive, GrantEpoch: w.z.Epoch(), Call: &api.Invocation{
+				ID: fmt.Sprint("far", i), Tenant: "t", Function: "f", Forwarded: "far", NeedsZone: c.needsZone,
+				Sketch: &api.Sketch{Route: max(c.runMs, 10)},
+			}})
+		}
+		if running := w.z.fleet.totals.calls; running != c.want || w.view().InProgress() != 12 {
+			t.Errorf("%s: %d of %d forwarded calls run", name, running, w.view().InProgress())
+		}
+		w.begin("own", "")
+		w.end("far0")
+		if isExempt := c.needsZone || c.sites != nil; w.in["own"] == "" && !isExempt {
+			t.Errorf("%s: the zone's own call waits behind them", name)
+		}
+	}
+}
