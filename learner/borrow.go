@@ -182,7 +182,7 @@ func (l *Learner) startFromShared(s *api.Sample, st *fnStat, sp *fnSpeeds, run f
 		return
 	}
 	f := l.shared.find(sp.ID)
-	if f == nil {
+	if f == nil || f.runAt(classOfRow(&s.Echo), f.Size) == unknown { // other hardware's times would outweigh its own
 		return
 	}
 	stat, speeds := *st, fnSpeeds{}
