@@ -13,5 +13,5 @@ network:
 population:
   {functions: 100, seed: 1, busiest: 8640, per_s: 10, waiting: 0.5, payloads: 0.3, longest: 5s}
 zones:
-  - {name: shop, count: 10, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192}]}
-  - {name: hub, share: 0, nodes: [{count: 4, slots: 32, memory_mb: 32768}]}
+  - {name: shop, count: 10, site: true, nodes: [{count: 1, class: xeon, slots: 8, memory_mb: 8192}]}
+  - {name: hub, share: 0, nodes: [{count: 4, class: xeon, slots: 32, memory_mb: 32768}]}

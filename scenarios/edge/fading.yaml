@@ -15,5 +15,5 @@ functions:
     run: 50ms
     calls: {per_s: 6, payload: 133kB} # in base64
 zones:
-  - {name: site, tier: edge, nodes: [{count: 1, slots: 4, memory_mb: 1024, speed: {cpu: 0.125}}]}
-  - {name: core, share: 0, nodes: [{count: 1, slots: 16, memory_mb: 4096}]}
+  - {name: site, tier: edge, nodes: [{count: 1, class: pi3, slots: 4, memory_mb: 1024, speed: {cpu: 0.125}}]}
+  - {name: core, share: 0, nodes: [{count: 1, class: xeon, slots: 16, memory_mb: 4096}]}

@@ -17,7 +17,8 @@ population:
 functions:
   - {name: batch, sites: [hub], run: 20s, spread: 0.2, calls: {per_s: 1.3}}
 zones:
-  - {name: shop, count: 3, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.5}}]}
-  - {name: kiosk, count: 4, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
-  - {name: sensor, count: 3, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.1}}]}
-  - {name: hub, share: 0, nodes: [{count: 1, slots: 32, memory_mb: 32768}]}
+  - {name: shop, count: 3, site: true,
+     nodes: [{count: 1, class: celeron, slots: 8, memory_mb: 8192, speed: {cpu: 0.5}}]}
+  - {name: kiosk, count: 4, site: true, nodes: [{count: 1, class: pi4, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
+  - {name: sensor, count: 3, site: true, nodes: [{count: 1, class: pi2, slots: 8, memory_mb: 8192, speed: {cpu: 0.1}}]}
+  - {name: hub, share: 0, nodes: [{count: 1, class: xeon, slots: 32, memory_mb: 32768}]}

@@ -16,5 +16,5 @@ functions:
     state: {keep: 3, load: 37ms} # the simulator scales it by the node's speed
     calls: {per_s: 6, affinity: 8}
 zones:
-  - {name: site, tier: edge, nodes: [{count: 1, slots: 4, memory_mb: 1024, speed: {cpu: 0.125}}]}
-  - {name: core, share: 0, nodes: [{count: 1, slots: 16, memory_mb: 4096}]}
+  - {name: site, tier: edge, nodes: [{count: 1, class: pi3, slots: 4, memory_mb: 1024, speed: {cpu: 0.125}}]}
+  - {name: core, share: 0, nodes: [{count: 1, class: xeon, slots: 16, memory_mb: 4096}]}

@@ -15,6 +15,7 @@ network:
 population:
   {functions: 100, seed: 1, busiest: 8640, per_s: 10, waiting: 0.5, payloads: 0.3, longest: 5s}
 zones:
-  - {name: kiosk, count: 9, site: true, closes: 10m, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
-  - {name: new, site: true, opens: 10m, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
-  - {name: hub, share: 0, nodes: [{count: 4, slots: 32, memory_mb: 32768}]}
+  - {name: kiosk, count: 9, site: true, closes: 10m,
+     nodes: [{count: 1, class: pi4, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
+  - {name: new, site: true, opens: 10m, nodes: [{count: 1, class: pi4, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
+  - {name: hub, share: 0, nodes: [{count: 4, class: xeon, slots: 32, memory_mb: 32768}]}

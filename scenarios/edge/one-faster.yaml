@@ -15,5 +15,5 @@ population:
 functions:
   - {name: report, run: 1s, spread: 0.3, in: {hub: {run: 0.2}}, calls: {per_s: 1}}
 zones:
-  - {name: shop, count: 10, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192}]}
-  - {name: hub, share: 0, nodes: [{count: 4, slots: 32, memory_mb: 32768}]}
+  - {name: shop, count: 10, site: true, nodes: [{count: 1, class: xeon, slots: 8, memory_mb: 8192}]}
+  - {name: hub, share: 0, nodes: [{count: 4, class: xeon, slots: 32, memory_mb: 32768}]}

@@ -15,7 +15,8 @@ network:
 population:
   {functions: 100, seed: 1, busiest: 144, per_s: 3, waiting: 0.5, payloads: 0.3, longest: 5s}
 zones:
-  - {name: shop, count: 18, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.5}}]}
-  - {name: kiosk, count: 24, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
-  - {name: sensor, count: 18, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.1}}]}
-  - {name: hub, share: 0, nodes: [{count: 4, slots: 32, memory_mb: 32768}]}
+  - {name: shop, count: 18, site: true,
+     nodes: [{count: 1, class: celeron, slots: 8, memory_mb: 8192, speed: {cpu: 0.5}}]}
+  - {name: kiosk, count: 24, site: true, nodes: [{count: 1, class: pi4, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
+  - {name: sensor, count: 18, site: true, nodes: [{count: 1, class: pi2, slots: 8, memory_mb: 8192, speed: {cpu: 0.1}}]}
+  - {name: hub, share: 0, nodes: [{count: 4, class: xeon, slots: 32, memory_mb: 32768}]}

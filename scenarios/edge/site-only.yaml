@@ -17,7 +17,8 @@ population:
 functions:
   - {name: printer, run: 200ms, spread: 0.3, in: {hub: {fails: true}}, calls: {per_s: 2}}
 zones:
-  - {name: shop, count: 3, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.5}}]}
-  - {name: kiosk, count: 4, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
-  - {name: sensor, count: 3, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.1}}]}
-  - {name: hub, share: 0, nodes: [{count: 4, slots: 32, memory_mb: 32768}]}
+  - {name: shop, count: 3, site: true,
+     nodes: [{count: 1, class: celeron, slots: 8, memory_mb: 8192, speed: {cpu: 0.5}}]}
+  - {name: kiosk, count: 4, site: true, nodes: [{count: 1, class: pi4, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
+  - {name: sensor, count: 3, site: true, nodes: [{count: 1, class: pi2, slots: 8, memory_mb: 8192, speed: {cpu: 0.1}}]}
+  - {name: hub, share: 0, nodes: [{count: 4, class: xeon, slots: 32, memory_mb: 32768}]}

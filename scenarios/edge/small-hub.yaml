@@ -15,7 +15,8 @@ network:
 population:
   {functions: 100, seed: 1, busiest: 8640, per_s: 10, waiting: 0.5, payloads: 0.3, longest: 5s}
 zones:
-  - {name: shop, count: 3, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.5}}]}
-  - {name: kiosk, count: 4, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
-  - {name: sensor, count: 3, site: true, nodes: [{count: 1, slots: 8, memory_mb: 8192, speed: {cpu: 0.1}}]}
-  - {name: hub, share: 0, nodes: [{count: 1, slots: 4, memory_mb: 4096}]}
+  - {name: shop, count: 3, site: true,
+     nodes: [{count: 1, class: celeron, slots: 8, memory_mb: 8192, speed: {cpu: 0.5}}]}
+  - {name: kiosk, count: 4, site: true, nodes: [{count: 1, class: pi4, slots: 8, memory_mb: 8192, speed: {cpu: 0.2}}]}
+  - {name: sensor, count: 3, site: true, nodes: [{count: 1, class: pi2, slots: 8, memory_mb: 8192, speed: {cpu: 0.1}}]}
+  - {name: hub, share: 0, nodes: [{count: 1, class: xeon, slots: 4, memory_mb: 4096}]}
