@@ -37,7 +37,7 @@ func (qu *queue) overLimit(now time.Time, c *call, accepted int) *rejection {
 	case c.fn.lacksHeadroom(true) && c.fn.waiting() > qu.cfg.MaxWaiting/headroomPart:
 		return qu.overloaded("%d calls of %s wait, its limit while its running calls are stuck", c.fn.waiting(), inv.Function)
 	}
-	if r := qu.overWait(c, share); r != nil && !c.skipsWaitLimits(now) {
+	if r := qu.overWait(c, share); r != nil && !c.isGranted() && !c.skipsWaitLimits(now) {
 		return r
 	}
 	return nil

@@ -27,11 +27,11 @@ const (
 	functionVariance = 0.5
 )
 
-// atEdge reports whether this file's rules decide a call. Its function must have api.Controls.EagerForwarding. An
-// affinity key moves as a whole, and a model needs seconds to load, so neither follows other functions.
+// atEdge reports whether this file's rules decide a call. Its function must have api.Controls.EagerForwarding. A
+// model needs seconds to load, so it does not follow other functions.
 func (pe *peers) atEdge(c *call) bool {
 	eager := c.fn.marks.EagerForwarding
-	return pe.cfg.Tier == api.TierEdge && eager && pe.forwardsForSpeed(c) && c.affinity == 0 && c.fn.model == "" &&
+	return pe.cfg.Tier == api.TierEdge && eager && pe.forwardsForSpeed(c) && c.fn.model == "" &&
 		pe.pricer.policies.predicts(c)
 }
 
@@ -186,8 +186,10 @@ func (r *remote) edgeProbeBudget() float64 {
 	case !r.works && r.failures > 0:
 		return math.Ldexp(probeBudget, -min(r.failures, maxFailureBackoff))
 	}
-	return max(math.Ldexp(firstProbeBudget, -r.probes), probeBudget)
+	return budgetAfter(r.probes)
 }
+
+func budgetAfter(probes int) float64 { return max(math.Ldexp(firstProbeBudget, -probes), probeBudget) }
 
 const (
 	// fullMemory is about how many grants grantIn.full remembers: those of half a minute.

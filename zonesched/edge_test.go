@@ -82,7 +82,8 @@ func TestCallsThatDoNotFollowTheZonesSpeed(t *testing.T) {
 		"the first of a route": func(w *twoZones) record.Decision {
 			return w.call(600, func(inv *api.Invocation) { inv.Sketch = &api.Sketch{Route: 1} })
 		},
-		"with an affinity key": func(w *twoZones) record.Decision {
+		"a key without eager forwarding": func(w *twoZones) record.Decision {
+			w.redeploy(false, func(*api.Function) {})
 			return w.call(600, func(inv *api.Invocation) { inv.Affinity = "k" })
 		},
 		"without forward_for_speed": func(w *twoZones) record.Decision {

@@ -29,12 +29,17 @@ func (pe *peers) eligible(asOf time.Time, c *call, g *grantIn, why purpose) bool
 	if why == forPin {
 		return c.fn.needsNoGrant() && asOf.Before(g.forAll) && pe.canRun(c, g) && !c.avoidsZone(asOf, g)
 	}
-	// A call is forwarded only once, so it could not overflow from a zone that is nearly full.
-	if (why == forHome || why == forSpeed) && g.load > maxRemoteLoad {
+	// A call is forwarded only once, so it could not overflow from a zone that is nearly full. At the edge,
+	// congestionMs prices that.
+	needsSpareSlots := why == forHome || why == forSpeed && !pe.atEdge(c)
+	if needsSpareSlots && g.load > maxRemoteLoad {
 		return false
 	}
 	// A call that can start in its region must not fail with another region.
 	if (why == forKey || why == forSpeed) && pe.cfg.place().IsRegion() && !pe.isHere(g) {
+		return false
+	}
+	if !c.mustLeave && !pe.isHere(g) && !g.link.Takes(pe.traffic(asOf, c, g)) {
 		return false
 	}
 	isGranted := g.left > 0 && asOf.Before(g.expires) && (!g.inputsOnly || g.hasInputs(c))

@@ -191,12 +191,20 @@ func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float
 	*q = pe.quote(now, c, g, &p)
 	lossMs := math.Max(q.totalMs-p.warmMs+q.extraPriceMs(k.PriceMs*p.warmMs/hereMs), q.linkMs) + q.congestionMs
 	if c.affinity != 0 {
+		if q.atEdge && k.LacksKey { // it would load its state here too
+			lossMs = max(lossMs-c.key.savesMs, q.linkMs)
+		}
 		lossMs += (probeCalls - 1) * q.linkMs
 	}
 	inTime := c.soft.IsZero() || q.totalMs-q.startMs < ms(c.soft.Sub(now))
 	budget := probeBudget
 	if q.atEdge {
 		budget = c.fn.remoteIn(g.from).edgeProbeBudget()
+	}
+	// A key's probe loads its state. So until the zone looks faster, all keys share the large budget of first probes.
+	isKeySearch := q.atEdge && c.affinity != 0 && q.ratio >= 1
+	if isKeySearch {
+		budget = min(budget, budgetAfter(g.keyProbes))
 	}
 	if pe.proof(c, g).Fails {
 		budget = min(budget, probeBudget/2)
@@ -207,6 +215,9 @@ func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float
 	suits := promising || p.runMs >= probeLinks*q.linkMs
 	if !pe.comparable(c, &p) || !inTime || q.overBudget || !suits || lossMs > budget*a.workMs {
 		return false
+	}
+	if isKeySearch {
+		g.keyProbes++
 	}
 	a.workMs = 0
 	c.fn.addRemote(g.from).probes++

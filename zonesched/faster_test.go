@@ -299,3 +299,13 @@ func TestHintedDownloadCountsAgainstAnotherZone(t *testing.T) {
 		}
 	}
 }
+
+func TestASmallerLossIsNoReasonToMoveAKey(t *testing.T) {
+	var h home
+	c := &call{}
+	h.add(c, -70_000)
+	h.add(c, -60_000) // it decides again while the link drains
+	if h.regretMs != 0 {
+		t.Errorf("the key has a regret of %v ms", h.regretMs)
+	}
+}

@@ -32,7 +32,7 @@ func TestCallsOnTheWayOutliveTheirGrant(t *testing.T) {
 	if taken("unheard of", last.ID+1) {
 		t.Error("a call is taken under a grant that was never given")
 	}
-	for i := range last.Slots {
+	for i := range first.Slots + last.Slots {
 		if !taken(fmt.Sprint("i", i), first.ID) {
 			t.Fatalf("call %d of %d under the grant before is refused: %v", i, last.Slots, text(b.acts))
 		}
@@ -176,7 +176,7 @@ func TestGrantsFollowUse(t *testing.T) {
 		}
 		return slots
 	}
-	if idle, busy, later := room(4, false), room(8, true), room(40, false); idle != 1 || busy != 28/4 || later != 1 {
+	if idle, busy, later := room(4, false), room(8, true), room(40, false); idle != 2 || busy != 28 || later != 2 {
 		t.Errorf("of 28 calls, y may send %d at first, %d while it sends all it may, and %d later", idle, busy, later)
 	}
 }

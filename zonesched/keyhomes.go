@@ -3,6 +3,7 @@ package zonesched
 import (
 	"time"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
@@ -23,47 +24,61 @@ const (
 	moveAfter = 2
 	// probeCalls is how many calls of a key a probe takes to another zone. The first one only loads its state.
 	probeCalls = 5
+	// valuableLoadMs is the load from which a key does not move for the sake of other calls.
+	valuableLoadMs = 1000
 )
 
 // forwardKey forwards a call to the home of its key, if that is another zone or becomes one. k is its best candidate
 // here.
 func (z *Zone) forwardKey(now time.Time, c *call, k *policy.Candidate, startsNow bool) (Action, bool) {
 	pe := &z.peers
-	h, known := pe.homes.byKey[c.affinity]
+	h := pe.homes.byKey[c.affinity]
+	if h.zone != nil && pe.atEdge(c) && !pe.keepsKeys(c, h.zone) {
+		return Action{}, false
+	}
 	p := z.pricer.forecast(now, c)
 	why := forCapacity
 	if startsNow {
 		why = forKey
 	}
 	q, found := pe.otherSide(now, c, h.zone, &p, why)
-	if !found {
+	if !found || q.atEdge && c.fn.remoteIn(q.to.from).hasOnlyFailed(now) {
 		return Action{}, false // while its home cannot be reached, a key runs here
 	}
-	isNew := !known && z.fleet.affine.of(c.affinity) == nowhere
+	isNew := pe.isNewKey(c)
 	moveMs := moveAfter * max(c.key.savesMs, c.fn.runMs.v)
 	gainMs := pe.keyGainMs(now, c, k, &q, &p)
 	before, reason := h, record.ForwardHome
 	if h.zone != nil {
-		if h.add(c, -gainMs); h.regretMs > moveMs {
+		if c.key.savesMs >= valuableLoadMs { // only its own losses bring it back, since a full zone is often full briefly
+			gainMs += q.congestionMs
+		}
+		h.add(c, -gainMs)
+		if h.regretMs > moveMs {
 			h = home{}
 		}
 	} else {
 		if k.LacksKey && !isNew { // it has been displaced, and would be again
 			gainMs += c.key.savesMs
 		}
-		mayLeave := z.mayForwardForSpeed(c) && p.reliable && q.to.load <= maxRemoteLoad
+		probeMs, leaveMs := k.LinkMs+p.runMs, moveMs
+		if q.atEdge { // its loads also earn probes, and a move counts at the other zone's speed
+			leaveMs *= min(q.ratio, 1)
+			probeMs = k.LinkMs + k.Est.MedianMs()
+		}
+		mayLeave := z.mayForwardForSpeed(c) && pe.comparable(c, &p) && q.to.load <= maxRemoteLoad
 		leastMs := policy.Threshold(p.runMs)
 		if startsNow && !mayLeave {
 			gainMs = min(gainMs, 0)
 		}
 		h.add(c, gainMs-leastMs)
 		switch {
-		case h.regretMs > moveMs || isNew && h.regretMs > 0:
+		case h.regretMs > leaveMs || isNew && h.regretMs > 0:
 			h, reason = home{zone: q.to}, record.ForwardMove
 		case !startsNow || !mayLeave:
 		case gainMs <= leastMs && q.retriesLink(now, c, gainMs, leastMs):
 			h, reason = onProbation(&q, moveMs), record.ForwardLinkProbe
-		case gainMs <= leastMs && pe.probe(now, c, k, k.LinkMs+p.runMs, &q):
+		case gainMs <= leastMs && pe.probe(now, c, k, probeMs, &q):
 			h, reason = onProbation(&q, moveMs), record.ForwardProbe
 		}
 	}
@@ -79,13 +94,51 @@ func (z *Zone) forwardKey(now time.Time, c *call, k *policy.Candidate, startsNow
 	return z.send(now, c, &q, k, reason), true
 }
 
+// keepsKeys reports whether a key's calls may go to its home under the edge's rules for failures. Until its version has
+// succeeded there, one goes at a time, and a failure brings the key back.
+func (pe *peers) keepsKeys(c *call, g *grantIn) bool {
+	r := c.fn.remoteIn(g.from)
+	hasOnlyFailed := r != nil && !r.works && r.failures > 0
+	if hasOnlyFailed && !pe.awaitsFirstResult(r) {
+		pe.homes.put(c.affinity, home{})
+	}
+	return !hasOnlyFailed
+}
+
+// isNewKey reports whether no zone has the state of the call's key, as far as this one knows.
+func (pe *peers) isNewKey(c *call) bool {
+	_, hasHome := pe.homes.byKey[c.affinity]
+	return !hasHome && pe.fleet.affine.of(c.affinity) == nowhere
+}
+
+// knowsOnlyMisses reports whether the call's function has had no hit here, so that its forecast includes a load.
+// Only new keys are then compared with other zones. The others stay, and teach the time of a hit.
+func (c *call) knowsOnlyMisses() bool { return c.affinity != 0 && c.fn.hits.alone.n == 0 }
+
+// missedKey reports whether c has run in a sandbox that lacked its key's state.
+func (c *call) missedKey() bool { return c.affinity != 0 && c.rank > c.key.holds }
+
+// reportedRank returns wire.Response.KeyRank.
+func (c *call) reportedRank() api.KeyRank {
+	switch {
+	case c.inv.Forwarded == "":
+		return api.NoKey
+	case c.missedKey():
+		return api.KeyMissing
+	}
+	return c.rank
+}
+
 // add counts what a call would save on the other side. If the call decides again, only a higher saving counts.
 func (h *home) add(c *call, savesMs float64) {
 	if c.weighed {
 		savesMs = max(savesMs-c.regretMs, 0)
 	}
-	c.weighed, c.regretMs = true, c.regretMs+savesMs
-	h.regretMs = max(h.regretMs+savesMs, 0)
+	// A loss counts only down to zero. If the call remembered more, any better quote would later look like a saving.
+	savesMs = max(savesMs, -h.regretMs)
+	c.weighed = true
+	c.regretMs += savesMs
+	h.regretMs += savesMs
 }
 
 // onProbation is a home from which a key returns after probeCalls, unless its zone proves to be faster.
@@ -119,7 +172,7 @@ func (pe *peers) otherSide(now time.Time, c *call, home *grantIn, p *forecast, w
 
 // keyGainMs is how much sooner the call would complete in q's zone than on k, if both had a sandbox with its state.
 func (pe *peers) keyGainMs(now time.Time, c *call, k *policy.Candidate, q *quote, p *forecast) float64 {
-	hereMs := pe.hereMs(now, c, k) - k.Est.MedianMs() + p.runMs
+	hereMs := pe.hereMs(now, c, k) - k.Est.MedianMs() + p.runMs + pe.pricer.blocksMs(c, k, p)
 	thereMs := q.totalMs - q.loadMs
 	switch {
 	case q.ratio == 1:
@@ -127,5 +180,5 @@ func (pe *peers) keyGainMs(now time.Time, c *call, k *policy.Candidate, q *quote
 	case q.ratio < 1 && !pe.forwardsForSpeed(c):
 		thereMs += p.runMs * (1 - q.ratio)
 	}
-	return hereMs - thereMs - q.extraPriceMs(k.PriceMs)
+	return hereMs - thereMs - q.congestionMs - q.extraPriceMs(k.PriceMs)
 }

@@ -358,7 +358,7 @@ func TestGrantsAreLimitedByFreeSlots(t *testing.T) {
 					sum += a.Grant.Slots
 				}
 			}
-			if promised += sum; float64(sum) > float64(free)+float64(slots)*callsPerSlot(b.z.fleet.meanMs()) {
+			if promised += sum; float64(sum)/overcommit > float64(free)+float64(slots)*callsPerSlot(b.z.fleet.meanMs()) {
 				rt.Fatalf("%d calls are promised room, %d of %d slots are free", sum, free, slots)
 			}
 			for _, n := range b.z.fleet.nodes {

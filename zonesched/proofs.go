@@ -43,7 +43,7 @@ func (gr *grantor) prove(c *call, a *wire.Response) {
 	switch {
 	case failed(a.Code, a.HTTP, a.Result):
 		book.Failed(c.proofID(), c.inv.Forwarded)
-	case !isClientError(a.HTTP, a.Result):
+	case !isClientError(a.HTTP, a.Result) && !c.missedKey(): // only hits compare between zones
 		small := !a.Streams && resultBytes(a.Result, a.ResultRef, a.ResultBytes) <= maxProvenBytes
 		book.Succeeded(c.proofID(), a.Timing.RunMs, small)
 	}
@@ -76,7 +76,7 @@ func (pe *peers) takeProofs(now time.Time, c *call, a *wire.Response) {
 
 // noteLocalRun measures this edge zone's speed by a call that has succeeded in it.
 func (pe *peers) noteLocalRun(now time.Time, c *call, m *wire.Completion) {
-	if !pe.atEdge(c) || !c.provable() || isClientError(m.HTTP, m.Result) {
+	if !pe.atEdge(c) || !c.provable() || isClientError(m.HTTP, m.Result) || c.missedKey() {
 		return
 	}
 	pe.localRuns.Add(now, c.inv.Tenant, c.proofID(), m.RunMs)

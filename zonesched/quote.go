@@ -18,7 +18,7 @@ type quote struct {
 	// that for loading the state of its key.
 	totalMs, linkMs, startMs, loadMs float64
 	priceMs                          float64 // the owner's weight of the price there
-	congestionMs                     float64 // see grantIn.congestionMs; 0 unless atEdge
+	congestionMs                     float64 // what other calls lose on the link, and at the edge in a full zone
 	ratio                            float64 // see remote.ratio
 	source                           string  // of ratio, see record.Link
 	atEdge                           bool    // see peers.atEdge
@@ -26,6 +26,7 @@ type quote struct {
 	// metered: the call would spend costBytes of the budget. overBudget: too little is left for that.
 	metered, overBudget bool
 	costBytes           int64
+	ofMiss              bool // runMs is that of a miss, see knowsOnlyMisses
 	resumed             bool // the zone has the call already, from an earlier leader
 }
 
@@ -81,13 +82,17 @@ func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 	if q.ratio != 1 {
 		execMs = p.runMs * q.ratio
 	}
-	if !r.warm(now, q.atEdge) {
+	isWarm := r.warm(now, q.atEdge) || pe.proof(c, g).RunMs > 0 // other sites keep it warm
+	if !isWarm {
 		q.startMs = (p.startMs + c.firstMs()) / float64(max(c.fn.waiting(), 1))
 	}
 	if q.atEdge {
 		q.startMs *= min(q.ratio, 1)
+		q.loadMs *= min(q.ratio, 1)
+		q.ofMiss = c.knowsOnlyMisses()
 		q.congestionMs = g.congestionMs(q.startMs + execMs)
 	}
+	q.congestionMs += g.link.DelaysMs(now, q.traffic)
 	q.totalMs = q.linkMs + r.expectedWaitMs(now) + q.startMs + q.loadMs + pe.fleet.remoteDownloadMs(c) + execMs
 	q.priceMs = c.fn.spec.Objective.PriceWeight * (q.startMs + execMs) * g.price / msPerHour
 	return q
@@ -96,7 +101,7 @@ func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 // comparable reports whether the call's forecast is good enough to compare zones by it.
 func (pe *peers) comparable(c *call, p *forecast) bool {
 	if pe.atEdge(c) {
-		return p.known && c.mayLeaveEdge()
+		return p.known && c.mayLeaveEdge() && (!c.knowsOnlyMisses() || pe.isNewKey(c))
 	}
 	return p.reliable
 }

@@ -30,9 +30,10 @@ func (p *profile) noteOwnCall(now time.Time, c *call) {
 }
 
 // borrows reports whether c has come from a zone that only lacked capacity or speed.
-func (c *call) borrows() bool {
-	return c.inv.Forwarded != "" && !c.inv.NeedsZone && !c.fn.needsNoGrant()
-}
+func (c *call) borrows() bool { return c.isGranted() && !c.inv.NeedsZone }
+
+// isGranted reports whether c has come from another zone under a grant.
+func (c *call) isGranted() bool { return c.inv.Forwarded != "" && !c.fn.needsNoGrant() }
 
 func (p *profile) hasOwnCallers(now time.Time) bool { return now.Sub(p.own.lastAt) < ownCallersFor }
 

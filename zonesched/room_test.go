@@ -52,3 +52,39 @@ func TestForwardedCallsLeaveRoomForOwnCallers(t *testing.T) {
 		}
 	}
 }
+
+func TestHubQueuesWhatItHasGranted(t *testing.T) {
+	const sites = 500
+	w := newWired(t, 4, 8, func(f *api.Function) { f.DelayOff = true }, func(c *nodeagent.Config) { c.ByUse = false })
+	pinned, _ := w.view().Function("t/f")
+	pinned.Name, pinned.Sites = "report", []string{"z"}
+	w.step(&Event{Kind: EvFunctions, Functions: []api.Function{pinned}})
+	w.call("")
+	var shares []api.Share
+	for i := range sites {
+		shares = append(shares, api.Share{From: fmt.Sprint("site", i), To: "z", Permille: 100})
+	}
+	w.step(&Event{Kind: EvShares, Shares: shares})
+	var burst []*Event
+	for i, a := range w.step(&Event{Kind: EvTick}) {
+		if a.Kind != ActGrant {
+			continue
+		}
+		for k := range 1 + a.Grant.Slots {
+			inv := &api.Invocation{ID: fmt.Sprint(a.To, "-", k), Tenant: "t", Function: "f", Forwarded: a.To}
+			inv.Sketch = &api.Sketch{Route: 2000}
+			inv.NeedsZone = i%2 == 0 // its site has no fitting node
+			if k == 0 {
+				inv.Function, inv.Async = "report", true
+			}
+			burst = append(burst, &Event{Kind: EvArrive, Call: inv, GrantID: a.Grant.ID, GrantEpoch: a.Grant.Epoch})
+		}
+	}
+	for _, ev := range burst {
+		w.step(ev)
+	}
+	w.arrive(api.Invocation{Sketch: &api.Sketch{Route: 2000}})
+	if accepted := w.view().InProgress(); len(burst) < 3*sites || accepted != len(burst)+1 {
+		t.Errorf("of %d calls of sites and one of its own, the hub has %d", len(burst), accepted)
+	}
+}

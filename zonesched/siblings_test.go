@@ -52,7 +52,7 @@ func (p *siblingPair) tickHome() {
 		p.from.step(&Event{Kind: EvGrant, Grant: a.Grant})
 	}
 	for range p.callsPerTick {
-		p.home.z.grantor.useGrant(p.home.now, "y", 0, p.home.z.Epoch())
+		p.home.z.grantor.useGrant(p.home.now, "y", p.home.z.grantor.seq, p.home.z.Epoch())
 	}
 }
 

@@ -157,8 +157,14 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 		if c.speedSample.warm {
 			wait += t.InitMs
 		}
-		if ratio := r.ratio(now); compares && c.key.savesMs > 0 && t.RunMs > ratio*(c.speedSample.runMs+c.key.savesMs/2) {
-			wait, compares = wait+t.RunMs-ratio*c.speedSample.runMs, false // its key had lost its state there
+		ratio, missed := r.ratio(now), a.KeyRank == api.KeyMissing
+		switch {
+		case c.departure.ofMiss:
+			compares = compares && missed
+		case !compares || c.key.savesMs == 0:
+		case missed, a.KeyRank == api.NoKey && t.RunMs > ratio*(c.speedSample.runMs+c.key.savesMs/2): // 0.10.0 sends no rank
+			wait += max(t.RunMs-ratio*c.speedSample.runMs, 0)
+			compares = false
 		}
 		lnRatio, r.ranAt = api.LnMs(t.RunMs)-api.LnMs(c.speedSample.runMs), now
 	}
@@ -219,6 +225,9 @@ func (pr *pricer) forecast(now time.Time, c *call) forecast {
 	b := &pr.buffers
 	b.req = c.request(now)
 	b.cands = [2]api.Candidate{{Sandbox: api.SandboxWarm, Slots: 1}, {Sandbox: api.SandboxPrepared, Slots: 1}}
+	for i := range b.cands { // without a class, the shared model would predict for the mean hardware of all zones
+		b.cands[i].Class = c.fn.bestClass
+	}
 	if c.affinity != 0 {
 		b.cands[0].KeyRank, b.cands[1].KeyRank = api.KeyRankAt(1), api.KeyRankAt(1)
 	}

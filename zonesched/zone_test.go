@@ -535,8 +535,8 @@ func TestGrantsAreWhatTheZoneCanBegin(t *testing.T) {
 			sum, least = sum+a.Grant.Slots, min(least, a.Grant.Slots)
 		}
 	}
-	if want := 2 + int(3*callsPerSlot(b.z.fleet.meanMs())) - 1; sum != want || least != want/2 {
-		t.Fatalf("granted room for %d calls, at least %d to each of two zones; want %d in all", sum, least, want)
+	if want := 2 + int(3*callsPerSlot(b.z.fleet.meanMs())) - 1; sum != 2*want || least != want {
+		t.Fatalf("granted room for %d calls, at least %d to each of two zones; want %d each", sum, least, want)
 	}
 }
 

@@ -19,10 +19,12 @@ const (
 	// A measurement that is off by more than jumpFactor and jumpMs replaces all earlier ones: the link has changed.
 	jumpFactor, jumpMs = 2, 20
 	// A retry risks the time that it hopes to save. Calls that stayed must have forgone minRetryCost times as much, and
-	// once more for each retry since the speed last changed, up to maxRetryCost.
+	// once more for each retry since the speed last changed, up to maxRetryCost. A small first one is free.
 	minRetryCost, maxRetryCost = 4, 100
 	// chunkMB is the size of the chunks of bulk data.
 	chunkMB = 0.256
+	// The busy share of a link is that of about busyMemoryMs, and at most maxBusy.
+	busyMemoryMs, maxBusy = 10_000, 0.9
 )
 
 // direction is one direction of a link: a queue with a measured speed.
@@ -31,6 +33,7 @@ type direction struct {
 	sumMs, sumMB float64
 	// inlineMB and bulkMB are the bytes that were queued at queuedAt, by prediction.
 	inlineMB, bulkMB float64
+	recentMB         float64 // what was queued in about busyMemoryMs before queuedAt
 	queuedAt         time.Time
 	// delayMs is the measured wait of small messages. It includes traffic that this link is not told of, such as copies
 	// of code and models, and the calls of other zones.
@@ -75,6 +78,7 @@ func (d *direction) measure(now time.Time, sizeMB, tookMs float64) {
 // drain removes the bytes that should have arrived by now. Messages pass between chunks, so they go first.
 func (d *direction) drain(now time.Time) {
 	if sentMB := ms(now.Sub(d.queuedAt)) / d.perMB(); sentMB > 0 {
+		d.recentMB *= math.Exp(-ms(now.Sub(d.queuedAt)) / busyMemoryMs)
 		d.bulkMB = max(d.bulkMB-max(sentMB-d.inlineMB, 0), 0)
 		d.inlineMB, d.queuedAt = max(d.inlineMB-sentMB, 0), now
 	}
@@ -92,6 +96,12 @@ func (d *direction) takesMs(now time.Time, l Load, perMB, rttMs float64) float64
 	return max(d.aheadMB(now, l)*perMB, d.delayMs) + l.MB()*perMB + roundsMs(l, rttMs)
 }
 
+func (d *direction) delaysMs(now time.Time, l Load) float64 {
+	d.drain(now)
+	busy := min(d.recentMB*d.perMB()/busyMemoryMs, maxBusy)
+	return l.MB() * d.perMB() * busy / (1 - busy)
+}
+
 func roundsMs(l Load, rttMs float64) float64 {
 	if l.Pulled {
 		return pullRounds * rttMs
@@ -103,6 +113,7 @@ func roundsMs(l Load, rttMs float64) float64 {
 func (d *direction) enqueue(now time.Time, l Load) (aheadMB float64) {
 	aheadMB = d.aheadMB(now, l)
 	d.inlineMB, d.bulkMB = d.inlineMB+mb(l.Inline), d.bulkMB+mb(l.Bulk)
+	d.recentMB += l.MB()
 	return aheadMB
 }
 
@@ -122,7 +133,8 @@ func (d *direction) retry(now time.Time, gainMs, riskMs float64) bool {
 		return false // what is on its way will measure the link
 	}
 	d.forgoneMs += gainMs
-	if d.retries > 0 && d.forgoneMs < riskMs*float64(min(minRetryCost+d.retries, maxRetryCost)) {
+	isFree := d.retries == 0 && riskMs <= firstTrialMB*assumedPerMB
+	if !isFree && d.forgoneMs < riskMs*float64(min(minRetryCost+d.retries, maxRetryCost)) {
 		return false
 	}
 	d.forgoneMs, d.retries = 0, d.retries+1

@@ -51,6 +51,7 @@ func (t Traffic) Bytes() int64 { return t.Up.Inline + t.Up.Bulk + t.Down.Inline 
 // Link is the path to one zone. Create it with New.
 type Link struct {
 	up, down     direction
+	trial        trial
 	rtt          minimum
 	assumedRTTMs float64
 	// offset is this zone's clock minus the one in the other zone's messages, when they arrive. What a message adds to
@@ -103,6 +104,11 @@ func (l *Link) TakesMs(now time.Time, t Traffic) float64 {
 	rtt := l.RTTMs(now)
 	return rtt + l.HeldMs() + l.overdueMs(now) +
 		l.up.takesMs(now, t.Up, l.upPerMB(now), rtt) + l.down.takesMs(now, t.Down, l.down.perMB(), rtt)
+}
+
+// DelaysMs predicts by how much t would delay the calls that follow it: its own time, for each one that is on the link.
+func (l *Link) DelaysMs(now time.Time, t Traffic) float64 {
+	return l.up.delaysMs(now, t.Up) + l.down.delaysMs(now, t.Down)
 }
 
 // HopeMs returns how much less t would take if the link were as fast as it may have become again.

@@ -250,3 +250,22 @@ func TestAStepOfTheOtherClockIsForgotten(t *testing.T) {
 		t.Errorf("a small call takes %v ms", got)
 	}
 }
+
+func TestUnmeasuredLinkTakesFewLargeRequests(t *testing.T) {
+	large, small := Traffic{Up: Load{Bulk: 5e6, Pulled: true}}, Traffic{Up: Load{Inline: 1000}}
+	for chunkMs, wantCalls := range map[float64]int{1000: 0, 1: 2} {
+		p := newPath(2, 2)
+		p.receipt(p.send(large).id, 0, 0) // it runs for long, or is canceled
+		if p.Takes(large) || !p.Takes(small) {
+			t.Fatal("want only small requests beside the first large one")
+		}
+		p.ping(chunkMs)
+		calls := 0
+		for ; p.Takes(large) && calls < 10; calls++ {
+			p.send(large)
+		}
+		if calls != wantCalls {
+			t.Errorf("after a ping that has waited for %v ms, the link takes %d", chunkMs, calls)
+		}
+	}
+}

@@ -33,6 +33,7 @@ func (l *Link) Send(now time.Time, id string, traffic Traffic) *Transfer {
 	t := &Transfer{Traffic: traffic, id: id, sentAt: now, unackedAheadMB: l.unackedMB}
 	rtt := l.RTTMs(now)
 	t.ackMs = rtt + l.up.takesMs(now, Load{Inline: traffic.Up.Inline}, l.up.perMB(), rtt)
+	l.trial.send(now, traffic.Up, rtt)
 	t.behindBulk = l.up.bulkMB > 0
 	t.upAheadMB, t.downAheadMB = l.up.enqueue(now, traffic.Up), l.down.enqueue(now, traffic.Down)
 	if l.acks {
@@ -55,6 +56,9 @@ func (l *Link) Receipt(now time.Time, id string, clockUs int64) {
 		l.remove(0) // a much later ping has overtaken it, so it or its receipt was lost
 	}
 	l.arrived(now, t, minus(now, l.lastWaitMs))
+	if t.ping {
+		l.trial.pinged(t.sentAt, l.up.delayMs)
+	}
 }
 
 // arrived learns from a message whose receipt would have come at ackAt over an idle downlink.
