@@ -139,7 +139,10 @@ func TestIntegrationFaults(t *testing.T) {
 	if selected(haproxyFault) {
 		t.Run(haproxyFault, testHomesBehindHAProxy)
 	}
-	if os.Getenv(onlyOf) == haproxyFault { // it has no table
+	if selected(databaseFault) {
+		t.Run(databaseFault, testDatabaseOfOneRegion)
+	}
+	if only := os.Getenv(onlyOf); only == haproxyFault || only == databaseFault { // they have no table
 		return
 	}
 	if len(tables) == 0 {

@@ -5,6 +5,7 @@ package main
 
 import (
 	"fmt"
+	"net/http"
 	"os"
 	"time"
 
@@ -16,6 +17,20 @@ type request struct {
 	Ms  int // how long to run
 	// Callee, unless empty, is a function that gets the call.
 	Callee string
+	// Database, unless empty, is a URL that must respond with status 200.
+	Database string
+}
+
+func query(url string) error {
+	resp, err := http.Get(url)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("database: %s", resp.Status)
+	}
+	return nil
 }
 
 func main() {
@@ -42,6 +57,9 @@ func main() {
 		os.Exit(1)
 	}
 	lambda.Start(func(r request) (string, error) {
+		if r.Database != "" {
+			return r.Key, query(r.Database)
+		}
 		if r.Callee != "" {
 			return callNested(r, write)
 		}
