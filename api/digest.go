@@ -128,6 +128,10 @@ type Digest struct {
 	HomeZones bool `msgpack:"hz,omitempty" json:"home_zones,omitempty"`
 	// Health is nil up to 0.7.0.
 	Health *ZoneHealth `msgpack:"h,omitempty" json:"health,omitempty"`
+	// Outages begins with the functions that have worked. Working are those of the announced failing functions that
+	// succeed in this zone. Both are empty up to 0.10.0.
+	Outages []Outage `msgpack:"out,omitempty" json:"outages,omitempty"`
+	Working []string `msgpack:"wk,omitempty" json:"-"`
 	// Release is that of the zone's leader. It is empty up to 0.6.0.
 	Release string `msgpack:"rel,omitempty" json:"release,omitempty"`
 	// Leader is the name of the scheduler that leads the zone. It is empty up to 0.8.0.
@@ -189,6 +193,9 @@ func (d *Digest) Validate() error {
 			"load of the link %v: want finite numbers of at least 0", *l)
 	}
 	v.Add(d.validateZones(), d.validateLinks())
+	v.Require(len(d.Outages) <= MaxOutages && len(d.Working) <= MaxFailing, "too many failing or working functions")
+	v.Require(!slices.ContainsFunc(d.Outages, func(o Outage) bool { return len(o.Function) > 3*MaxNameLen }),
+		"a failing function's name is too long")
 	if len(d.Classes) > MaxDigestClasses {
 		v.Require(false, "%d classes: want at most %d", len(d.Classes), MaxDigestClasses)
 		return v.Err()

@@ -20,6 +20,19 @@ type ZoneHealth struct {
 	Disk *DiskMark `msgpack:"k,omitempty" json:"-"`
 }
 
+// Outage names a function whose last calls in a zone have all failed or hung.
+type Outage struct {
+	// Function is "tenant/name", or the Function.Key of an older, published version.
+	Function string `msgpack:"f" json:"function"`
+	// Worked means that this version has succeeded in the zone before.
+	Worked bool `msgpack:"w,omitempty" json:"worked,omitempty"`
+	// Local means that it has worked, and works in another zone now. Coordinators set it, and count it as a problem.
+	Local bool `msgpack:"-" json:"local,omitempty"`
+}
+
+// MaxOutages limits the outages of a zone, and MaxFailing the functions that zones compare. Further ones are left out.
+const MaxOutages, MaxFailing = 8, 32
+
 // DiskMark tells a copy of a scheduler's disk from the original. The scheduler keeps a counter in a file, increments it
 // at its start and every few minutes, and reports a value only after it has stored it. So after a restart it begins at
 // or above all that it has reported. A process that began lower has started from a copy.

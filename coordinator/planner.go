@@ -304,8 +304,8 @@ func (p *Planner) Status(now time.Time) []ZoneStatus {
 	for _, z := range p.zones {
 		s := ZoneStatus{
 			Name: z.name, State: ZoneUnheard, HasDigest: !z.digestAt.IsZero(), Stale: !p.fresh(now, z),
-			Digest: z.digest, Pending: len(z.pending), Silence: min(now.Sub(z.digestAt), now.Sub(z.known)),
-			Cloned: now.Before(z.clonedUntil),
+			Digest: p.judgeOutages(now, z.digest), Pending: len(z.pending),
+			Silence: min(now.Sub(z.digestAt), now.Sub(z.known)), Cloned: now.Before(z.clonedUntil),
 		}
 		if s.HasDigest {
 			s.Age, s.State = now.Sub(z.digestAt), ZoneLive

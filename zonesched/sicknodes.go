@@ -59,6 +59,7 @@ type sickness struct {
 	blind            int     // ejections since the last success
 	listed           bool    // it is in fleet.avoiding
 	lastSuccess      success
+	outage           outageState
 	// firstKey is the first affinity key that has succeeded. hasMoreKeys is set once another one has.
 	firstKey    uint64
 	hasMoreKeys bool
@@ -134,6 +135,7 @@ func (fl *fleet) judge(now time.Time, c *call, a *wire.Response) {
 		return
 	}
 	c.judgeHere(now, a)
+	fl.noteOutcome(now, c, a)
 	switch {
 	case !failed(a.Code, a.HTTP, a.Result):
 		f.sick.noteKey(c.affinity)

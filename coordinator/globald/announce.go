@@ -1,6 +1,8 @@
 package globald
 
 import (
+	"time"
+
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
@@ -9,6 +11,7 @@ import (
 type announcer struct {
 	self    *replica
 	regions func() map[string]string
+	failing func(now time.Time) []string
 	seq     uint64
 	// pool is the version of the shared model that is known to have all its parts. No other one is announced.
 	pool uint64
@@ -31,7 +34,7 @@ func (an *announcer) announce() {
 // next returns a new announcement.
 func (an *announcer) next() (wire.Announce, error) {
 	an.seq++
-	a := wire.Announce{CoordinatorSeq: an.seq, Regions: an.regions()}
+	a := wire.Announce{CoordinatorSeq: an.seq, Regions: an.regions(), Failing: an.failing(time.Now())}
 	err := an.self.raft.ReadStale(func(c *catalog.Catalog) {
 		a.CatalogRev, a.Shares = c.Revision(), c.Shares()
 		if p := c.Pool(); p != nil && p.Version == an.pool {

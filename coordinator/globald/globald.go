@@ -142,7 +142,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		cfg: cfg, deps: deps, self: self,
 		planning:  newPlanning(self, core, sharedModel.merge),
 		catalog:   newCatalogService(self, artifacts),
-		announcer: &announcer{self: self, regions: core.Regions},
+		announcer: &announcer{self: self, regions: core.Regions, failing: core.Failing},
 		sweeper: &sweeper{
 			self: self, collectors: []*gc.Collector{sharedModel.collector, artifacts}, interval: cfg.SweepInterval,
 		},

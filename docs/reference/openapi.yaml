@@ -4898,6 +4898,15 @@ components:
             errors: {type: integer, format: int64}
             dead_letters: {type: integer}
             problems: {type: integer}
+        outages:
+          type: array
+          description: Up to 8 functions whose last calls in the zone have all failed or hung.
+          items:
+            type: object
+            properties:
+              function: {type: string}
+              worked: {type: boolean, description: This version has succeeded there before.}
+              local: {type: boolean, description: 'It has worked, and works in another zone now.'}
         home_zones: {type: boolean, description: Its leader has that setting on.}
         leader: {type: string, description: The scheduler that leads it. Missing up to 0.8.0.}
         release: {type: string, description: That of its leader.}

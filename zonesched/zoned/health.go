@@ -1,11 +1,14 @@
 package zoned
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -45,6 +48,23 @@ func (s *scheduler) zoneHealth() *api.ZoneHealth {
 		Revision: s.revision(), Calls: runs.Calls, Errors: runs.Errors, DeadLetters: s.health.letters.Load(),
 		Problems: uint32(len(s.problems())), Disk: s.health.disk.Load(),
 	}
+}
+
+func (s *scheduler) failingAnnounced(ids []string) {
+	s.Do(func() {
+		since := map[string]time.Time{}
+		for _, id := range ids {
+			since[id] = cmp.Or(s.failingSince[id], time.Now())
+		}
+		s.failingSince = since
+	})
+}
+
+// working returns api.Digest.Working. A success from before an outage proves nothing. Call it on the loop.
+func (s *scheduler) working() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.failingSince)), func(id string) bool {
+		return !s.view.Works(time.Now(), id, s.failingSince[id])
+	})
 }
 
 // problems adds this scheduler's own to those of the core. Call it on the loop.

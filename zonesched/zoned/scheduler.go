@@ -57,9 +57,11 @@ type scheduler struct {
 	copying        func() int // see api.Digest
 	catalogRemarks func() []wire.Remark
 	revision       func() uint64 // see api.ZoneHealth
-	mailbox        *tasks.Mailbox[message]
-	stats          atomic.Pointer[Stats]
-	drained        atomic.Bool // see api.Digest
+	// failingSince has the time of the first announcement of each function in wire.Announce.Failing.
+	failingSince map[string]time.Time
+	mailbox      *tasks.Mailbox[message]
+	stats        atomic.Pointer[Stats]
+	drained      atomic.Bool // see api.Digest
 	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
 	schedulesChanged chan struct{}
 	sourcesChanged   chan struct{}
@@ -236,7 +238,7 @@ func (s *scheduler) sendDigest() {
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
 		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
 		Trial: c.TrialRuns(), Regions: s.regions.byDistance(), Drained: s.drained.Load(), Release: release(),
-		Health: s.zoneHealth(), Leader: s.cfg.Name,
+		Health: s.zoneHealth(), Leader: s.cfg.Name, Outages: c.Outages(time.Now()), Working: s.working(),
 	}
 	for _, f := range c.FunctionLoads(time.Now(), api.MaxDigestClasses) {
 		d.Classes = append(d.Classes, api.ClassLoad{Class: f.Function, RatePerS: f.RatePerS, MeanMs: f.MeanMs})

@@ -27,6 +27,9 @@ func (c *checker) fleet(r *report.Report, asked map[string]*gatewayResponse) {
 			c.add(severityNote, "site "+z.Digest.Site, "is unconfined: its machines can read and change all tenants",
 				`If they can be stolen, replace it by a joined site: see docs/guides/edge.md.`)
 		}
+		if z.State == coordinator.ZoneLive {
+			c.outages(z)
+		}
 		if z.Stalled {
 			c.remarks(c.part("zone", z.Name), wire.StalledRemark)
 		}
@@ -43,6 +46,19 @@ func (c *checker) fleet(r *report.Report, asked map[string]*gatewayResponse) {
 			c.liveZone(r, z)
 		default:
 			c.silentZone(r, z)
+		}
+	}
+}
+
+// outages quotes the names of functions, since they may come from an untrusted site.
+func (c *checker) outages(z *coordinator.ZoneStatus) {
+	const fix = `Check its database or other services from that zone. Find the errors with "rubato logs".`
+	for _, o := range z.Digest.Outages {
+		text := fmt.Sprintf("function %q fails or hangs here", o.Function)
+		if o.Local {
+			c.add(severityProblem, c.part("zone", z.Name), text+", but worked before, and works in another zone", fix)
+		} else {
+			c.add(severityNote, "zone "+z.Name, text, fix)
 		}
 	}
 }

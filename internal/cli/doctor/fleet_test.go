@@ -56,6 +56,20 @@ func TestAForgottenRolloutIsReported(t *testing.T) {
 	}
 }
 
+func TestOnlyALocalOutageIsAProblem(t *testing.T) {
+	gateways := healthy()
+	d := api.Digest{Outages: []api.Outage{{Function: "t/f", Local: true}, {Function: "t/\x1b", Worked: true}}}
+	gateways[1].Report.Zones = []coordinator.ZoneStatus{
+		{Name: "eu", State: coordinator.ZoneLive, Digest: d}, {Name: "us", State: coordinator.ZoneSilent, Digest: d},
+	}
+	found := diagnose(gateways, nil, time.Now())
+	for _, want := range []string{`PROBLEM  zone eu: function "t/f"`, `NOTE     zone eu: function "t/\x1b"`} {
+		if text := found.Text(200); !strings.Contains(text, want) {
+			t.Errorf("want %s in\n%s", want, text)
+		}
+	}
+}
+
 func TestAStalledSiteIsReported(t *testing.T) {
 	gateways := healthy()
 	gateways[1].Report.Zones = []coordinator.ZoneStatus{{Name: "shop", State: coordinator.ZoneLive, Stalled: true}}

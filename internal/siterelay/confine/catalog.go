@@ -10,14 +10,17 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
 
-func announce(_ *Scope, _ *Message, a *wire.Announce) bool {
+func announce(s *Scope, _ *Message, a *wire.Announce) bool {
 	a.Shares, a.PullShares = nil, true // its own rows come with the catalog
+	a.Failing = slices.DeleteFunc(a.Failing, func(id string) bool { return !s.owns(id) })
 	return a.Ask == ""
 }
 
 func digest(s *Scope, _ *Message, d *api.Digest) bool {
 	d.Site, d.Region, d.SiteRole, d.Tier, d.Joined, d.Link = s.Name, s.Name, "", api.TierEdge, true, s.Load
 	d.Classes = slices.DeleteFunc(d.Classes, func(c api.ClassLoad) bool { return !s.owns(c.Class) })
+	d.Outages = slices.DeleteFunc(d.Outages, func(o api.Outage) bool { return !s.owns(o.Function) })
+	d.Working = slices.DeleteFunc(d.Working, func(id string) bool { return !s.owns(id) })
 	return s.isOwnZone(d.Zone)
 }
 

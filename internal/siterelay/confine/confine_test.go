@@ -204,6 +204,16 @@ func TestCatalogIsCutDown(t *testing.T) {
 	}
 }
 
+func TestOutagesOfOtherTenantsDoNotCross(t *testing.T) {
+	ids := []string{"acme/f", "victim/f"}
+	outages := []api.Outage{{Function: ids[0]}, {Function: ids[1]}}
+	a := passed[wire.Announce](down(wire.SubjectAnnounce, &wire.Announce{Failing: ids}))
+	d := passed[api.Digest](up(wire.SubjectDigest, &api.Digest{Zone: "shop", Outages: outages, Working: ids}))
+	if !slices.Equal(a.Failing, ids[:1]) || !slices.Equal(d.Working, ids[:1]) || !slices.Equal(d.Outages, outages[:1]) {
+		t.Errorf("failing %v, working %v, outages %v", a.Failing, d.Working, d.Outages)
+	}
+}
+
 func TestReportsCountOnlyForTheSite(t *testing.T) {
 	d := passed[api.Digest](up(wire.SubjectDigest, &api.Digest{Zone: "shop", SiteRole: api.SiteRegion}))
 	g := passed[wire.Grant](up("rb.x.core.grants", &wire.Grant{From: "shop", Tenants: []string{"victim"}}))
