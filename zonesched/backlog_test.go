@@ -166,6 +166,11 @@ func TestOnlyABackloggedReceiverPacesJobs(t *testing.T) {
 		if find(w.invoke("live", "f"), ActForward, "live") == nil {
 			t.Errorf("a synchronous call is held back: %s", text(w.acts))
 		}
+		w.redeploy(false, func(f *api.Function) { f.Sites = []string{"core", "idle"} })
+		w.step(&Event{Kind: EvGrant, Grant: &wire.Grant{From: "idle", To: "z", Epoch: api.Epoch{Generation: 1}, TTLMs: 1000}})
+		if _, window := w.view().AsyncWindow([]string{"job"}, 1000); window <= 0 {
+			t.Error("one slow zone stops the jobs for another")
+		}
 	}
 }
 

@@ -43,7 +43,7 @@ func (pe *peers) eligible(asOf time.Time, c *call, g *grantIn, why purpose) bool
 		return false
 	}
 	isGranted := g.left > 0 && asOf.Before(g.expires) && (!g.inputsOnly || g.hasInputs(c))
-	return isGranted && pe.canRun(c, g) && !c.avoidsZone(asOf, g)
+	return isGranted && !g.hasBacklogOf(c) && pe.canRun(c, g) && !c.avoidsZone(asOf, g)
 }
 
 // canRun reports whether a zone could run the call, and has not rejected it.

@@ -42,7 +42,7 @@ func (c *call) exclusion(now time.Time, n *node, also checks) record.Reason {
 		return record.Leaving
 	case also&ifKeptFree != 0 && c.leavesHeadroom(n):
 		return record.Headroom
-	case also&ifKeptFree != 0 && c.leavesRoom(now, n):
+	case also&ifKeptFree != 0 && c.leavesReserve(now, n):
 		return record.OwnCallers
 	}
 	return ""

@@ -14,7 +14,7 @@ import (
 type lane struct {
 	class   class
 	size    uint8 // see sizeOf
-	borrows bool  // see room.go
+	borrows bool  // see borrowers.go
 	calls   []*call
 	due     []*call // calls with a deadline, the earliest first
 	at      int     // its index in queue.lanes

@@ -43,7 +43,7 @@ func (qu *queue) clearNode(now time.Time) {
 		return
 	}
 	old := func(c *call) bool {
-		isHeld := c.fn.lacksHeadroom(true) || c.borrows() && c.lacksRoom(now)
+		isHeld := c.fn.lacksHeadroom(true) || c.borrows() && c.takesReserve(now)
 		return now.Sub(c.arrived) > max(minClearWait, duration(2*c.fn.scaleMs())) && !isHeld
 	}
 	var last *call

@@ -9,7 +9,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 )
 
-func TestForwardedCallsLeaveRoomForOwnCallers(t *testing.T) {
+func TestForwardedCallsLeaveCapacityForOwnCallers(t *testing.T) {
 	for name, c := range map[string]struct {
 		slots, sandboxes, ownAtOnce, want int
 		runMs                             uint32
@@ -86,5 +86,22 @@ func TestHubQueuesWhatItHasGranted(t *testing.T) {
 	w.arrive(api.Invocation{Sketch: &api.Sketch{Route: 2000}})
 	if accepted := w.view().InProgress(); len(burst) < 3*sites || accepted != len(burst)+1 {
 		t.Errorf("of %d calls of sites and one of its own, the hub has %d", len(burst), accepted)
+	}
+}
+
+func TestForwardedCallYieldsOnlyBriefly(t *testing.T) {
+	for wait, want := range map[time.Duration]string{5 * time.Millisecond: "own", time.Second: "c"} {
+		w := newWired(t, 1, 1, nil)
+		w.call("")
+		w.begin("first", "")
+		w.z.grantor.given["far"] = &grantOut{left: 1, expires: w.now.Add(time.Hour)}
+		inv := &api.Invocation{ID: "c", Tenant: "t", Function: "f", Forwarded: "far", Sketch: &api.Sketch{Route: 10}}
+		w.toZone(&Event{Kind: EvArrive, GrantEpoch: w.z.Epoch(), Call: inv})
+		w.begin("own", "")
+		w.endAfter("first", wait, api.OutcomeOK)
+		if w.in[want] == "" {
+			d, _ := w.view().Decision("c")
+			t.Errorf("after %v: %s", wait, d.Explain())
+		}
 	}
 }

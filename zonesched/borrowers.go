@@ -11,7 +11,7 @@ import (
 // have run itself are therefore only borrowers: they leave a part of the nodes free for this zone's own callers. They
 // wait for that instead of being rejected, since a sender of 0.10.0 does not say whether it could run them.
 
-// ownCallersFor is how long after an own call room is kept on the nodes like the one that ran it.
+// ownCallersFor is how long after an own call capacity is kept on the nodes like the one that ran it.
 const ownCallersFor = time.Minute
 
 // ownUse is what the zone's own calls have recently taken of a profile's nodes.
@@ -37,17 +37,17 @@ func (c *call) isGranted() bool { return c.inv.Forwarded != "" && !c.fn.needsNoG
 
 func (p *profile) hasOwnCallers(now time.Time) bool { return now.Sub(p.own.lastAt) < ownCallersFor }
 
-// leavesRoom reports whether c must wait instead of starting on n.
-func (c *call) leavesRoom(now time.Time, n *node) bool {
-	return c.borrows() && n.profile.hasOwnCallers(now) && !n.joinsBusyServer(c.fn) && c.lacksRoom(now)
+// leavesReserve reports whether c must wait instead of starting on n.
+func (c *call) leavesReserve(now time.Time, n *node) bool {
+	return c.borrows() && n.profile.hasOwnCallers(now) && !n.joinsBusyServer(c.fn) && c.takesReserve(now)
 }
 
-// lacksRoom reports whether c would leave less than 1/headroomPart of a resource free, in whole calls. Borrowers may
+// takesReserve reports whether c would leave less than 1/headroomPart of a resource free, in whole calls. Borrowers may
 // always run as many calls as they leave, so that those in a busy zone's queue do not starve.
 //
 // Calls that are far longer than the own ones would take one more slot in each quiet moment, and keep it. So they also
 // leave what the own calls need: their mean number of slots, and two standard deviations of a Poisson load.
-func (c *call) lacksRoom(now time.Time) bool {
+func (c *call) takesReserve(now time.Time) bool {
 	var all totals
 	f, ownSlots, ownMs := c.fn, 0.0, 0.0
 	for _, p := range f.on {
@@ -63,8 +63,8 @@ func (c *call) lacksRoom(now time.Time) bool {
 		return true
 	}
 	lacks := func(free, total int) bool {
-		room := total / headroomPart
-		return room > 0 && free <= room && all.borrowers >= room
+		reserve := total / headroomPart
+		return reserve > 0 && free <= reserve && all.borrowers >= reserve
 	}
 	memMB, maxCalls := max(f.spec.MemoryMB, 1), all.slots*api.MaxCalls(1)
 	lacksMemory := lacks((all.memMB-all.promisedMB)/memMB, all.memMB/memMB)
