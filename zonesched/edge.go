@@ -27,14 +27,6 @@ const (
 	functionVariance = 0.5
 )
 
-// atEdge reports whether this file's rules decide a call. Its function must have api.Controls.EagerForwarding. A
-// model needs seconds to load, so it does not follow other functions.
-func (pe *peers) atEdge(c *call) bool {
-	eager := c.fn.marks.EagerForwarding
-	return pe.cfg.Tier == api.TierEdge && eager && pe.forwardsForSpeed(c) && c.fn.model == "" &&
-		pe.pricer.policies.predicts(c)
-}
-
 // mayLeaveEdge reports whether the call's version and route have run here, and the call will not be a stream.
 func (c *call) mayLeaveEdge() bool {
 	route := c.routeState()
@@ -45,7 +37,7 @@ func (c *call) mayLeaveEdge() bool {
 // q. Calls leave until they have spent as much time on the link as a start and a run here would lose. So a function
 // that becomes busy soon gets its sandbox, and has lost at most about one start.
 func (pe *peers) avoidsStart(now time.Time, c *call, k *policy.Candidate, q *quote) bool {
-	if c.fn.h.idle+c.fn.h.refs > 0 || !pe.atEdge(c) || !rule.On(rule.RareCall) {
+	if c.fn.h.idle+c.fn.h.refs > 0 || !c.atEdge() || !rule.On(rule.RareCall) {
 		return false
 	}
 	for _, g := range pe.byName {
@@ -135,11 +127,14 @@ func (pe *peers) awaitsFirstResult(r *remote) bool {
 	return c != nil && (c.state == callOutbound || c.state == callForwarded)
 }
 
-// hasOnlyFailed reports whether a call should rather wait here than go to the zone. That expires, since an overloaded
-// zone sends no probes. r may be nil.
-func (r *remote) hasOnlyFailed(now time.Time) bool {
-	return r != nil && !r.works && r.failures > 0 && !r.respondedAt.IsZero() && now.Sub(r.sentAt) < maxProbeInterval
+// hasOnlyFailedIn reports whether a call should rather wait here than go to the zone. That expires, since an overloaded
+// zone sends no probes.
+func (c *call) hasOnlyFailedIn(now time.Time, g *grantIn) bool {
+	r := c.fn.remoteIn(g.from)
+	return c.atEdge() && r.hasOnlyFailed() && !r.respondedAt.IsZero() && now.Sub(r.sentAt) < maxProbeInterval
 }
+
+func (r *remote) hasOnlyFailed() bool { return r != nil && !r.works && r.failures > 0 }
 
 // failing reports whether only probes of f may go to the zone. r may be nil.
 func (r *remote) failing(f *function) bool {
@@ -183,7 +178,7 @@ func (r *remote) edgeProbeBudget() float64 {
 	switch {
 	case r == nil:
 		return firstProbeBudget
-	case !r.works && r.failures > 0:
+	case r.hasOnlyFailed():
 		return math.Ldexp(probeBudget, -min(r.failures, maxFailureBackoff))
 	}
 	return budgetAfter(r.probes)

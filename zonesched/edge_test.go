@@ -232,9 +232,9 @@ func TestZoneSpeed(t *testing.T) {
 func TestComparingZonesAtTheEdgeAllocatesNothing(t *testing.T) {
 	w := learnedEdge(t)
 	w.refresh()
-	c := &call{inv: &api.Invocation{ID: "x", PayBytes: 60}, fn: w.z.fleet.fns["t/f"]}
+	c := &call{inv: &api.Invocation{ID: "x", PayBytes: 60}, fn: w.z.fleet.fns["t/f"], rules: edgeRules}
 	k := &policy.Candidate{Est: api.Estimate{Mu: math.Log(60)}}
-	if n := testing.AllocsPerRun(10, func() { w.z.forwardFaster(w.now, c, k) }); n > 0 {
+	if n := testing.AllocsPerRun(10, func() { w.z.peers.chooseForSpeed(w.now, c, k) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

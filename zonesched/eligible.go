@@ -31,7 +31,7 @@ func (pe *peers) eligible(asOf time.Time, c *call, g *grantIn, why purpose) bool
 	}
 	// A call is forwarded only once, so it could not overflow from a zone that is nearly full. At the edge,
 	// congestionMs prices that.
-	needsSpareSlots := why == forHome || why == forSpeed && !pe.atEdge(c)
+	needsSpareSlots := why == forHome || why == forSpeed && !c.atEdge()
 	if needsSpareSlots && g.load > maxRemoteLoad {
 		return false
 	}

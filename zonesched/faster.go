@@ -49,63 +49,48 @@ const (
 	probingWindow = time.Minute
 )
 
-// forwardFaster forwards a call that could start on k now, if that is faster or the call serves as a probe. It
-// allocates nothing unless it forwards.
-func (z *Zone) forwardFaster(now time.Time, c *call, k *policy.Candidate) (Action, bool) {
+// chooseForSpeed returns a zone for a call that could start on k now, if that is faster or the call serves as a probe.
+func (pe *peers) chooseForSpeed(now time.Time, c *call, k *policy.Candidate) destination {
 	var q quote
-	if z.peers.atEdge(c) && c.needsProof() && z.peers.avoidsStart(now, c, k, &q) {
-		z.peers.usedForSpeed(now, c, q.to)
-		return z.send(now, c, &q, k, record.ForwardProven), true
+	if c.atEdge() && c.needsProof() && pe.avoidsStart(now, c, k, &q) {
+		pe.usedForSpeed(now, c, q.to)
+		return destination{q, record.ForwardProven}
 	}
-	if !z.mayForwardForSpeed(c) {
-		return Action{}, false
+	if !c.mayLeaveForSpeed() {
+		return destination{}
 	}
 	a, hereMs := &c.fn.remotes, k.LinkMs+k.Est.MedianMs()
-	if z.peers.avoidsStart(now, c, k, &q) {
-		z.peers.usedForSpeed(now, c, q.to)
-		return z.send(now, c, &q, k, record.ForwardCold), true
+	if pe.avoidsStart(now, c, k, &q) {
+		pe.usedForSpeed(now, c, q.to)
+		return destination{q, record.ForwardCold}
 	}
-	switch reason := z.peers.fastest(now, c, k, hereMs, &q); reason {
+	switch reason := pe.fastest(now, c, k, hereMs, &q); reason {
 	case record.ForwardFaster:
 		a.forwards++
-		if a.forwards > a.checkGap(&q) {
+		if a.forwards > c.checkGap(&q) {
 			a.forwards = 0
 			c.speedSample = speedSample{version: c.fn.spec.Version, checkMs: q.runMs * math.Sqrt(q.ratio)}
-			return Action{}, false
+			return destination{}
 		}
-		z.peers.usedForSpeed(now, c, q.to)
-		return z.send(now, c, &q, k, reason), true
+		pe.usedForSpeed(now, c, q.to)
+		return destination{q, reason}
 	case record.ForwardLinkProbe:
-		return z.send(now, c, &q, k, reason), true
+		return destination{q, reason}
 	}
-	if z.peers.probe(now, c, k, hereMs, &q) {
-		return z.send(now, c, &q, k, record.ForwardProbe), true
+	if pe.probe(now, c, k, hereMs, &q) {
+		return destination{q, record.ForwardProbe}
 	}
-	return Action{}, false
+	return destination{}
 }
 
 // checkGap is how many calls leave for speed before one stays as a check. A function at the edge may never have many
 // calls, so its forwards must first have spent as much time on the link as the check will lose.
-func (a *remotes) checkGap(q *quote) int {
-	gap := minCheckGap << (2 * min(a.checks, 8))
-	if q.atEdge {
+func (c *call) checkGap(q *quote) int {
+	gap := minCheckGap << (2 * min(c.fn.remotes.checks, 8))
+	if c.atEdge() {
 		gap = max(gap, int((q.runMs-q.totalMs)/max(q.linkMs, 1)))
 	}
 	return min(gap, maxCheckGap)
-}
-
-func (z *Zone) mayForwardForSpeed(c *call) bool {
-	if z.peers.atEdge(c) {
-		return c.mayLeaveEdge()
-	}
-	return z.peers.forwardsForSpeed(c) && c.fn.runMs.n >= reliableCalls && z.policies.predicts(c)
-}
-
-// forwardsForSpeed reports whether the settings let a call go to a faster zone. A version that asks for the network of
-// an edge node probably uses a device there, and another site may have a different one at the same address.
-func (pe *peers) forwardsForSpeed(c *call) bool {
-	usesSiteNetwork := pe.cfg.Tier == api.TierEdge && c.fn.spec.Network == api.NetworkHost
-	return pe.cfg.ForwardForSpeed && !usesSiteNetwork
 }
 
 // usedForSpeed notes that a call goes to a faster zone, which therefore needs no probes but a share.
@@ -122,7 +107,7 @@ func (pe *peers) fasterZones(now time.Time, c *call) iter.Seq[*grantIn] {
 				return
 			}
 		}
-		if !pe.atEdge(c) {
+		if !c.atEdge() {
 			return
 		}
 		for _, g := range pe.byName {
@@ -174,7 +159,7 @@ func (pe *peers) fastest(now time.Time, c *call, k *policy.Candidate, hereMs flo
 // and the function must have earned its cost.
 func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float64, q *quote) bool {
 	a := &c.fn.remotes
-	if pe.atEdge(c) { // otherwise a cold start here would at once pay for another one there
+	if c.atEdge() { // otherwise a cold start here would at once pay for another one there
 		a.workMs += max(hereMs-k.Est.SetupMs, 0)
 	} else {
 		a.workMs += hereMs
@@ -191,18 +176,18 @@ func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float
 	*q = pe.quote(now, c, g, &p)
 	lossMs := math.Max(q.totalMs-p.warmMs+q.extraPriceMs(k.PriceMs*p.warmMs/hereMs), q.linkMs) + q.congestionMs
 	if c.affinity != 0 {
-		if q.atEdge && k.LacksKey { // it would load its state here too
+		if c.atEdge() && k.LacksKey { // it would load its state here too
 			lossMs = max(lossMs-c.key.savesMs, q.linkMs)
 		}
 		lossMs += (probeCalls - 1) * q.linkMs
 	}
 	inTime := c.soft.IsZero() || q.totalMs-q.startMs < ms(c.soft.Sub(now))
 	budget := probeBudget
-	if q.atEdge {
+	if c.atEdge() {
 		budget = c.fn.remoteIn(g.from).edgeProbeBudget()
 	}
 	// A key's probe loads its state. So until the zone looks faster, all keys share the large budget of first probes.
-	isKeySearch := q.atEdge && c.affinity != 0 && q.ratio >= 1
+	isKeySearch := c.atEdge() && c.affinity != 0 && q.ratio >= 1
 	if isKeySearch {
 		budget = min(budget, budgetAfter(g.keyProbes))
 	}
@@ -211,7 +196,7 @@ func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float
 	}
 	// One stall can make the link look slow, and only calls correct that. So a zone whose first samples are promising is
 	// probed even then. The budget still pays for the slow link.
-	promising := q.atEdge && c.fn.remoteIn(g.from).promisedGainMs(p.runMs) > q.linkMs-g.link.HopeMs(q.traffic)
+	promising := c.atEdge() && c.fn.remoteIn(g.from).promisedGainMs(p.runMs) > q.linkMs-g.link.HopeMs(q.traffic)
 	suits := promising || p.runMs >= probeLinks*q.linkMs
 	if !pe.comparable(c, &p) || !inTime || q.overBudget || !suits || lossMs > budget*a.workMs {
 		return false
@@ -230,7 +215,7 @@ func (pe *peers) dueForProbe(now time.Time, c *call, hereMs float64) (due *grant
 	for _, g := range pe.byName {
 		var at time.Time
 		if r := c.fn.remoteIn(g.from); r != nil {
-			if pe.atEdge(c) && pe.awaitsFirstResult(r) {
+			if c.atEdge() && pe.awaitsFirstResult(r) {
 				continue
 			}
 			at = r.sentAt.Add(min(minProbeInterval<<min(r.probes/2, 8), maxProbeInterval))

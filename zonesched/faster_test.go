@@ -271,12 +271,12 @@ func TestRemotesAreLimited(t *testing.T) {
 func TestComparingZonesAllocatesNothing(t *testing.T) {
 	w := learned(t)
 	w.refresh()
-	c := &call{inv: &api.Invocation{ID: "x", PayBytes: 60}, fn: w.z.fleet.fns["t/f"]}
+	c := &call{inv: &api.Invocation{ID: "x", PayBytes: 60}, fn: w.z.fleet.fns["t/f"], rules: measuredRules}
 	o := &options{cands: []policy.Candidate{{Est: api.Estimate{Mu: math.Log(60)}}}}
 	if n := testing.AllocsPerRun(10, func() {
-		_, faster := w.z.forwardFaster(w.now, c, &o.cands[0])
+		_, faster := w.z.forwardByChoice(w.now, c, o, &policy.Choice{Verb: policy.Run})
 		c.inv.PayBytes = 90
-		_, sooner := w.z.forward(w.now, c, o, &policy.Choice{})
+		_, sooner := w.z.forwardByChoice(w.now, c, o, &policy.Choice{Verb: policy.Queue})
 		if c.inv.PayBytes = 60; faster || sooner {
 			t.Fatal("the call left")
 		}

@@ -28,81 +28,91 @@ const (
 	valuableLoadMs = 1000
 )
 
-// forwardKey forwards a call to the home of its key, if that is another zone or becomes one. k is its best candidate
-// here.
-func (z *Zone) forwardKey(now time.Time, c *call, k *policy.Candidate, startsNow bool) (Action, bool) {
-	pe := &z.peers
-	h := pe.homes.byKey[c.affinity]
-	if h.zone != nil && pe.atEdge(c) && !pe.keepsKeys(c, h.zone) {
-		return Action{}, false
+// chooseForKey returns the home of a call's key, if that is another zone or becomes one.
+func (pe *peers) chooseForKey(now time.Time, c *call, k *policy.Candidate, startsNow bool) destination {
+	before := pe.homes.byKey[c.affinity]
+	if before.zone != nil && c.atEdge() && !pe.keepsKeys(c, before.zone) {
+		return destination{}
 	}
-	p := z.pricer.forecast(now, c)
+	p := pe.pricer.forecast(now, c)
 	why := forCapacity
 	if startsNow {
 		why = forKey
 	}
-	q, found := pe.otherSide(now, c, h.zone, &p, why)
-	if !found || q.atEdge && c.fn.remoteIn(q.to.from).hasOnlyFailed(now) {
-		return Action{}, false // while its home cannot be reached, a key runs here
+	q, found := pe.otherSide(now, c, before.zone, &p, why)
+	if !found || c.hasOnlyFailedIn(now, q.to) {
+		return destination{} // while its home cannot be reached, a key runs here
 	}
-	isNew := pe.isNewKey(c)
-	moveMs := moveAfter * max(c.key.savesMs, c.fn.runMs.v)
-	gainMs := pe.keyGainMs(now, c, k, &q, &p)
-	before, reason := h, record.ForwardHome
-	if h.zone != nil {
-		if c.key.savesMs >= valuableLoadMs { // only its own losses bring it back, since a full zone is often full briefly
-			gainMs += q.congestionMs
-		}
-		h.add(c, -gainMs)
-		if h.regretMs > moveMs {
-			h = home{}
-		}
+	h, reason := before, record.ForwardHome
+	if h.zone == nil {
+		h, reason = pe.weighLeaving(now, c, k, &q, &p, startsNow)
 	} else {
-		if k.LacksKey && !isNew { // it has been displaced, and would be again
-			gainMs += c.key.savesMs
-		}
-		probeMs, leaveMs := k.LinkMs+p.runMs, moveMs
-		if q.atEdge { // its loads also earn probes, and a move counts at the other zone's speed
-			leaveMs *= min(q.ratio, 1)
-			probeMs = k.LinkMs + k.Est.MedianMs()
-		}
-		mayLeave := z.mayForwardForSpeed(c) && pe.comparable(c, &p) && q.to.load <= maxRemoteLoad
-		leastMs := policy.Threshold(p.runMs)
-		if startsNow && !mayLeave {
-			gainMs = min(gainMs, 0)
-		}
-		h.add(c, gainMs-leastMs)
-		switch {
-		case h.regretMs > leaveMs || isNew && h.regretMs > 0:
-			h, reason = home{zone: q.to}, record.ForwardMove
-		case !startsNow || !mayLeave:
-		case gainMs <= leastMs && q.retriesLink(now, c, gainMs, leastMs):
-			h, reason = onProbation(&q, moveMs), record.ForwardLinkProbe
-		case gainMs <= leastMs && pe.probe(now, c, k, probeMs, &q):
-			h, reason = onProbation(&q, moveMs), record.ForwardProbe
-		}
+		h.weighReturn(c, &q, pe.keyGainMs(now, c, k, &q, &p))
 	}
 	if h != before {
 		pe.homes.put(c.affinity, h)
 	}
 	if h.zone == nil {
-		return Action{}, false
+		return destination{}
 	}
 	if q.ratio < 1 {
 		pe.usedForSpeed(now, c, q.to)
 	}
-	return z.send(now, c, &q, k, reason), true
+	return destination{q, reason}
+}
+
+func (c *call) moveMs() float64 { return moveAfter * max(c.key.savesMs, c.fn.runMs.v) }
+
+// weighReturn counts a call of a key that lives in another zone, and may bring the key back.
+func (h *home) weighReturn(c *call, q *quote, gainMs float64) {
+	if c.key.savesMs >= valuableLoadMs {
+		gainMs += q.congestionMs
+	}
+	h.add(c, -gainMs)
+	if h.regretMs > c.moveMs() {
+		*h = home{}
+	}
+}
+
+// weighLeaving counts a call of a key that lives here, and returns its next home. A probe may change q to another zone.
+func (pe *peers) weighLeaving(
+	now time.Time, c *call, k *policy.Candidate, q *quote, p *forecast, startsNow bool,
+) (h home, reason string) {
+	h, isNew := pe.homes.byKey[c.affinity], pe.isNewKey(c)
+	gainMs, leastMs := pe.keyGainMs(now, c, k, q, p), policy.Threshold(p.runMs)
+	if k.LacksKey && !isNew { // it has been displaced, and would be again
+		gainMs += c.key.savesMs
+	}
+	probeMs, leaveMs := k.LinkMs+p.runMs, c.moveMs()
+	if c.atEdge() { // its loads also earn probes, and a move counts at the other zone's speed
+		probeMs = k.LinkMs + k.Est.MedianMs()
+		leaveMs *= min(q.ratio, 1)
+	}
+	mayLeave := c.mayLeaveForSpeed() && pe.comparable(c, p) && q.to.load <= maxRemoteLoad
+	if startsNow && !mayLeave {
+		gainMs = min(gainMs, 0)
+	}
+	h.add(c, gainMs-leastMs)
+	switch {
+	case h.regretMs > leaveMs, isNew && h.regretMs > 0:
+		return home{zone: q.to}, record.ForwardMove
+	case !startsNow || !mayLeave || gainMs > leastMs:
+	case q.retriesLink(now, c, gainMs, leastMs):
+		return onProbation(q, c.moveMs()), record.ForwardLinkProbe
+	case pe.probe(now, c, k, probeMs, q):
+		return onProbation(q, c.moveMs()), record.ForwardProbe
+	}
+	return h, ""
 }
 
 // keepsKeys reports whether a key's calls may go to its home under the edge's rules for failures. Until its version has
 // succeeded there, one goes at a time, and a failure brings the key back.
 func (pe *peers) keepsKeys(c *call, g *grantIn) bool {
 	r := c.fn.remoteIn(g.from)
-	hasOnlyFailed := r != nil && !r.works && r.failures > 0
-	if hasOnlyFailed && !pe.awaitsFirstResult(r) {
+	if r.hasOnlyFailed() && !pe.awaitsFirstResult(r) {
 		pe.homes.put(c.affinity, home{})
 	}
-	return !hasOnlyFailed
+	return !r.hasOnlyFailed()
 }
 
 // isNewKey reports whether no zone has the state of the call's key, as far as this one knows.
@@ -177,7 +187,7 @@ func (pe *peers) keyGainMs(now time.Time, c *call, k *policy.Candidate, q *quote
 	switch {
 	case q.ratio == 1:
 		thereMs += p.runMs - p.warmMs // the same estimate on both sides
-	case q.ratio < 1 && !pe.forwardsForSpeed(c):
+	case q.ratio < 1 && c.rules == loadRules:
 		thereMs += p.runMs * (1 - q.ratio)
 	}
 	return hereMs - thereMs - q.congestionMs - q.extraPriceMs(k.PriceMs)

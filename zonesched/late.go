@@ -42,7 +42,11 @@ func (o *options) late() bool {
 // whenLate applies Config.WhenLate to such a call. It reports whether the call was forwarded or rejected.
 func (z *Zone) whenLate(now time.Time, c *call, o *options, ch *policy.Choice) (Action, bool) {
 	if z.cfg.WhenLate == LateForward {
-		fwd, ok := z.forward(now, c, o, ch)
+		if c.noFwd {
+			return Action{}, false
+		}
+		k := o.chosen(ch)
+		fwd, ok := z.forwardTo(now, c, k, z.peers.chooseForLoad(now, c, k))
 		if ok {
 			z.records.decided(now, c, o, ch)
 			z.records.relabel(c, api.DecisionForwarded, policy.ClauseLate)

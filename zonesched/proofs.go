@@ -62,7 +62,7 @@ func isClientError(head *api.HTTPResponse, result []byte) bool {
 
 // usesProofs reports whether a call asks a zone for proofs, and follows them.
 func (pe *peers) usesProofs(c *call, g *grantIn) bool {
-	return pe.cfg.ForwardByProofs && pe.atEdge(c) && c.provable() && g.place.Trusted()
+	return pe.cfg.ForwardByProofs && c.atEdge() && c.provable() && g.place.Trusted()
 }
 
 // takeProofs moves the proofs out of a response.
@@ -76,7 +76,7 @@ func (pe *peers) takeProofs(now time.Time, c *call, a *wire.Response) {
 
 // noteLocalRun measures this edge zone's speed by a call that has succeeded in it.
 func (pe *peers) noteLocalRun(now time.Time, c *call, m *wire.Completion) {
-	if !pe.atEdge(c) || !c.provable() || isClientError(m.HTTP, m.Result) || c.missedKey() {
+	if !c.atEdge() || !c.provable() || isClientError(m.HTTP, m.Result) || c.missedKey() {
 		return
 	}
 	pe.localRuns.Add(now, c.inv.Tenant, c.proofID(), m.RunMs)

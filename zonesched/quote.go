@@ -21,7 +21,6 @@ type quote struct {
 	congestionMs                     float64 // what other calls lose on the link, and at the edge in a full zone
 	ratio                            float64 // see remote.ratio
 	source                           string  // of ratio, see record.Link
-	atEdge                           bool    // see peers.atEdge
 	runMs                            float64 // see speedSample
 	// metered: the call would spend costBytes of the budget. overBudget: too little is left for that.
 	metered, overBudget bool
@@ -63,8 +62,7 @@ func (q *quote) retriesLink(now time.Time, c *call, gainMs, leastMs float64) boo
 func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 	r := c.fn.remoteIn(g.from)
 	q := quote{to: g, traffic: pe.traffic(now, c, g), ratio: r.ratio(now), source: record.SpeedOfFunction}
-	q.atEdge = pe.atEdge(c)
-	if q.atEdge {
+	if c.atEdge() {
 		q.ratio, q.source = pe.edgeRatio(now, c, g, p.runMs)
 	}
 	q.linkMs = g.link.TakesMs(now, q.traffic)
@@ -82,11 +80,11 @@ func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 	if q.ratio != 1 {
 		execMs = p.runMs * q.ratio
 	}
-	isWarm := r.warm(now, q.atEdge) || pe.proof(c, g).RunMs > 0 // other sites keep it warm
+	isWarm := r.warm(now, c.atEdge()) || pe.proof(c, g).RunMs > 0 // other sites keep it warm
 	if !isWarm {
 		q.startMs = (p.startMs + c.firstMs()) / float64(max(c.fn.waiting(), 1))
 	}
-	if q.atEdge {
+	if c.atEdge() {
 		q.startMs *= min(q.ratio, 1)
 		q.loadMs *= min(q.ratio, 1)
 		q.ofMiss = c.knowsOnlyMisses()
@@ -100,7 +98,7 @@ func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 
 // comparable reports whether the call's forecast is good enough to compare zones by it.
 func (pe *peers) comparable(c *call, p *forecast) bool {
-	if pe.atEdge(c) {
+	if c.atEdge() {
 		return p.known && c.mayLeaveEdge() && (!c.knowsOnlyMisses() || pe.isNewKey(c))
 	}
 	return p.reliable

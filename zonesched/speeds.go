@@ -151,7 +151,7 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	switch {
 	case a.Rejected:
 		wait = ms(now.Sub(c.run.at))
-	case c.departure.atEdge && failed(a.Code, a.HTTP, a.Result): // see remote.failures
+	case c.atEdge() && failed(a.Code, a.HTTP, a.Result): // see remote.failures
 		compares = false
 	case !failed(a.Code, a.HTTP, a.Result):
 		if c.speedSample.warm {
@@ -178,7 +178,7 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 		r.lnSquare.add(lnRatio * lnRatio)
 		r.predictedMs.add(c.speedSample.runMs)
 	}
-	if !c.departure.atEdge {
+	if !c.atEdge() {
 		return
 	}
 	c.completedThere(r, a)
