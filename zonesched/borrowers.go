@@ -16,17 +16,18 @@ const ownCallersFor = time.Minute
 
 // ownUse is what the zone's own calls have recently taken of a profile's nodes.
 type ownUse struct {
-	lastAt       time.Time
-	slots, runMs ewma // when each began: the slots of all but borrowers, and its own prediction
+	lastAt    time.Time
+	slots     ewma      // of all but borrowers, when each began
+	longestMs recentMax // of their predictions
 }
 
 func (p *profile) noteOwnCall(now time.Time, c *call) {
 	if !p.hasOwnCallers(now) {
-		p.own = ownUse{slots: ewma{w: 0.02}, runMs: ewma{w: 0.02}}
+		p.own = ownUse{slots: ewma{w: 0.02}}
 	}
 	p.own.lastAt = now
 	p.own.slots.add(max(float64(p.totals.busy)-float64(p.totals.borrowedShares)/api.WholeSlot, 0))
-	p.own.runMs.add(c.takesMs())
+	p.own.longestMs.add(c.takesMs())
 }
 
 // borrows reports whether c has come from a zone that only lacked capacity or speed.
@@ -45,7 +46,7 @@ func (c *call) leavesReserve(now time.Time, n *node) bool {
 // takesReserve reports whether c would leave less than 1/headroomPart of a resource free, in whole calls. Borrowers may
 // always run as many calls as they leave, so that those in a busy zone's queue do not starve.
 //
-// Calls that are far longer than the own ones would take one more slot in each quiet moment, and keep it. So they also
+// Calls that are far longer than any own one would take one more slot in each quiet moment, and keep it. So they also
 // leave what the own calls need: their mean number of slots, and two standard deviations of a Poisson load.
 func (c *call) takesReserve(now time.Time) bool {
 	var all totals
@@ -54,7 +55,7 @@ func (c *call) takesReserve(now time.Time) bool {
 		if p.hasOwnCallers(now) {
 			all.add(&p.totals, 1)
 			ownSlots += p.own.slots.v
-			ownMs = max(ownMs, p.own.runMs.v)
+			ownMs = max(ownMs, p.own.longestMs.value())
 		}
 	}
 	mayBeLong := f.runMs.n == 0 || f.stuck.isStuck || c.takesMs() > max(overdueFactor*ownMs, ms(minOverdue))

@@ -12,6 +12,7 @@ import (
 func TestForwardedCallsLeaveCapacityForOwnCallers(t *testing.T) {
 	for name, c := range map[string]struct {
 		slots, sandboxes, ownAtOnce, want int
+		ownMs                             uint32
 		runMs                             uint32
 		pause                             time.Duration
 		needsZone                         bool
@@ -24,12 +25,17 @@ func TestForwardedCallsLeaveCapacityForOwnCallers(t *testing.T) {
 		"sender has no way": {slots: 8, sandboxes: 8, needsZone: true, want: 8},
 		"pinned":            {slots: 8, sandboxes: 8, sites: []string{"z"}, want: 8},
 		"busy, short calls": {slots: 8, sandboxes: 8, ownAtOnce: 5, want: 7},
+		"own long jobs too": {slots: 8, sandboxes: 8, ownAtOnce: 5, ownMs: 60_000, runMs: 60_000, want: 7},
 		"busy, long jobs":   {slots: 8, sandboxes: 8, ownAtOnce: 5, runMs: 60_000, want: 3},
 	} {
 		w := newWired(t, 1, c.sandboxes, func(f *api.Function) { f.DelayOff, f.Sites = true, c.sites },
 			func(cfg *nodeagent.Config) { cfg.Slots, cfg.ByUse = c.slots, false })
 		for i := range max(c.ownAtOnce, 1) {
-			w.begin(fmt.Sprint("own", i), "")
+			inv := &api.Invocation{ID: fmt.Sprint("own", i), Tenant: "t", Function: "f", Sketch: &api.Sketch{Route: 10}}
+			if i == 0 {
+				inv.Sketch.Route += c.ownMs
+			}
+			w.toZone(&Event{Kind: EvArrive, Call: inv})
 		}
 		for i := range max(c.ownAtOnce, 1) {
 			w.end(fmt.Sprint("own", i))

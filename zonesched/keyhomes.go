@@ -182,7 +182,10 @@ func (pe *peers) otherSide(now time.Time, c *call, home *grantIn, p *forecast, w
 
 // keyGainMs is how much sooner the call would complete in q's zone than on k, if both had a sandbox with its state.
 func (pe *peers) keyGainMs(now time.Time, c *call, k *policy.Candidate, q *quote, p *forecast) float64 {
-	hereMs := pe.hereMs(now, c, k) - k.Est.MedianMs() + p.runMs + pe.pricer.blocksMs(c, k, p)
+	hereMs := pe.hereMs(now, c, k) - k.Est.MedianMs() + p.runMs
+	if c.atEdge() { // between equal zones, that would move keys back and forth
+		hereMs += pe.pricer.blocksMs(c, k, p)
+	}
 	thereMs := q.totalMs - q.loadMs
 	switch {
 	case q.ratio == 1:

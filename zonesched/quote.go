@@ -50,7 +50,7 @@ func (q *quote) extraPriceMs(hereMs float64) float64 {
 // retriesLink reports whether a call should go although its gain is below leastMs, since the link may be faster than
 // it was last measured. Only calls with much data can find that out.
 func (q *quote) retriesLink(now time.Time, c *call, gainMs, leastMs float64) bool {
-	hopedMs := gainMs + q.to.link.HopeMs(q.traffic) - q.loadMs
+	hopedMs := gainMs + q.to.link.HopeMs(q.traffic) + q.to.link.DelaysMs(now, q.traffic) - q.loadMs
 	if c.hoped || q.overBudget || hopedMs <= leastMs {
 		return false
 	}

@@ -187,9 +187,9 @@ func judgeFleet(ctx context.Context, f *fleet, other build) (*verdict, error) {
 	return v, v.conclude(ctx, other)
 }
 
-// eachFamily calls judge with the fleets that the flags select, or else with two of each family.
-func eachFamily[T any](t *testing.T, judge func(*fleet) (*T, error)) (all []*T) {
-	seeds, err := parseSeeds(cmp.Or(*zonesFlag, "1-2"))
+// eachFamily calls judge with the fleets that the flags select, or else with the usual seeds of each family.
+func eachFamily[T any](t *testing.T, usual string, judge func(*fleet) (*T, error)) (all []*T) {
+	seeds, err := parseSeeds(cmp.Or(*zonesFlag, usual))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +211,7 @@ const allowedFleetLosses = 0.4
 
 func TestRandomFleets(t *testing.T) {
 	other := baseBuild(t)
-	verdicts := eachFamily(t, func(f *fleet) (*verdict, error) { return judgeFleet(t.Context(), f, other) })
+	verdicts := eachFamily(t, "1-2", func(f *fleet) (*verdict, error) { return judgeFleet(t.Context(), f, other) })
 	if losses := report(os.Stdout, verdicts); float64(len(losses)) > allowedFleetLosses*float64(len(verdicts)) {
 		t.Errorf("%d losses in %d fleets", len(losses), len(verdicts))
 	}
