@@ -30,8 +30,13 @@ type Outage struct {
 	Local bool `msgpack:"-" json:"local,omitempty"`
 }
 
-// MaxOutages limits the outages of a zone, and MaxFailing the functions that zones compare. Further ones are left out.
-const MaxOutages, MaxFailing = 8, 32
+// Limits of a zone's report. Further entries are left out.
+const (
+	// MaxOutages limits the outages of a zone.
+	MaxOutages = 8
+	// MaxFailing limits the functions that zones compare.
+	MaxFailing = 32
+)
 
 // DiskMark tells a copy of a scheduler's disk from the original. The scheduler keeps a counter in a file, increments it
 // at its start and every few minutes, and reports a value only after it has stored it. So after a restart it begins at
