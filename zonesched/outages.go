@@ -12,7 +12,8 @@ import (
 // does not explain that. The coordinator compares zones (coordinator/outages.go). No decision depends on this.
 
 // An outage takes outageCalls failures in a row, and is reported outageDelay after the first. Other zones stop
-// forwarding after about that many, so there may be no more.
+// forwarding after about that many, so there may be no more. The zone's own callers must fail for all of that time,
+// since a short burst may be one client that retries a bad request.
 const outageCalls, outageDelay = 4, 10 * time.Second
 
 // outageState belongs to one version.
@@ -21,12 +22,20 @@ type outageState struct {
 	calls, errors float64 // decaying counts, up to the last success
 	routes        uint64  // has the bit of each route that has succeeded; routes may share one
 	lastKey       uint64  // the failureKey of the last failure
+	forwarded     bool    // a call of another zone is among the failures
 
 	beganAt, failedAt, succeededAt, recoveredAt time.Time
 }
 
 func (o *outageState) isEvident() bool {
 	return o.inRow >= outageCalls && float64(o.inRow)*failureEvidence(o.errors/max(o.calls, 1)) >= ejectEvidence
+}
+
+func (o *outageState) duration(now time.Time) time.Duration {
+	if o.forwarded {
+		return now.Sub(o.beganAt)
+	}
+	return o.failedAt.Sub(o.beganAt)
 }
 
 // noteOutcome takes the response to a call that has run here in its function's current version.
@@ -59,7 +68,9 @@ func (fl *fleet) noteOutcome(now time.Time, c *call, a *wire.Response) {
 	}
 	if o.inRow == 0 {
 		o.beganAt = now
+		o.forwarded = false
 	}
+	o.forwarded = o.forwarded || c.inv.Forwarded != ""
 	o.inRow++
 	o.failedAt = now
 	o.lastKey = key
@@ -74,7 +85,7 @@ func (in *Inspector) Outages(now time.Time) (all []api.Outage) {
 		switch f := in.fleet.fns[id]; {
 		case f == nil, !f.sick.outage.isEvident(), now.Sub(f.sick.outage.failedAt) >= failingFor:
 			delete(in.fleet.outages, id)
-		case now.Sub(f.sick.outage.beganAt) < outageDelay:
+		case f.sick.outage.duration(now) < outageDelay:
 		case f.sick.successes > 0:
 			all = slices.Insert(all, 0, api.Outage{Function: id, Worked: true})
 		default:

@@ -17,7 +17,24 @@ func (w *ward) leaveCalls(change ...func(*api.Invocation)) {
 		w.after(2 * time.Second)
 		w.step(&Event{Kind: EvCancel, ID: id})
 		w.done(id, node, func(m *wire.Completion) { m.Outcome, m.Code = api.OutcomeCanceled, api.CodeCanceled })
-		w.pass(TickInterval)
+		w.pass(2 * time.Second)
+	}
+}
+
+// keepFailing makes calls that fail, a few seconds apart.
+func (w *ward) keepFailing(calls int, change ...func(*api.Invocation)) {
+	for range calls {
+		w.run(1, throws, change...)
+		w.pass(outageDelay / 2)
+	}
+}
+
+func TestOneBurstOfOwnCallersIsNoOutage(t *testing.T) {
+	w := newWard(t, 1)
+	w.run(50, succeeds)
+	w.run(outageCalls, throws)
+	if got := w.z.Inspect().Outages(w.now.Add(time.Minute)); len(got) > 0 {
+		t.Error(got)
 	}
 }
 
@@ -31,16 +48,16 @@ func TestWhichFailuresAreAnOutage(t *testing.T) {
 		then      func(w *ward)
 		want      []api.Outage
 	}{
-		"errors":          {50, func(w *ward) { w.run(4, throws) }, worked},
+		"errors":          {50, func(w *ward) { w.keepFailing(4) }, worked},
 		"hangs":           {50, func(w *ward) { w.leaveCalls() }, worked},
-		"never worked":    {0, func(w *ward) { w.run(4, throws) }, neverWorked},
-		"second outage":   {50, func(w *ward) { w.run(99, throws); w.run(1, succeeds); w.run(4, throws) }, worked},
-		"rare probes":     {50, func(w *ward) { w.run(4, throws); w.pass(6 * time.Minute) }, worked},
-		"long ago":        {50, func(w *ward) { w.run(4, throws); w.pass(failingFor) }, nil},
-		"recovered":       {50, func(w *ward) { w.run(4, throws); w.run(1, succeeds) }, nil},
-		"few errors":      {50, func(w *ward) { w.run(3, throws) }, nil},
-		"one bad key":     {50, func(w *ward) { w.run(9, throws, withAffinity("k")) }, nil},
-		"retries":         {50, func(w *ward) { w.run(9, throws, retry) }, nil},
+		"never worked":    {0, func(w *ward) { w.keepFailing(4) }, neverWorked},
+		"second outage":   {50, func(w *ward) { w.keepFailing(99); w.run(1, succeeds); w.keepFailing(4) }, worked},
+		"rare probes":     {50, func(w *ward) { w.keepFailing(4); w.pass(6 * time.Minute) }, worked},
+		"long ago":        {50, func(w *ward) { w.keepFailing(4); w.pass(failingFor) }, nil},
+		"recovered":       {50, func(w *ward) { w.keepFailing(4); w.run(1, succeeds) }, nil},
+		"few errors":      {50, func(w *ward) { w.keepFailing(3) }, nil},
+		"one bad key":     {50, func(w *ward) { w.keepFailing(9, withAffinity("k")) }, nil},
+		"retries":         {50, func(w *ward) { w.keepFailing(9, retry) }, nil},
 		"long polls":      {50, func(w *ward) { w.run(1, slow); w.leaveCalls() }, nil},
 		"route for polls": {50, func(w *ward) { w.leaveCalls(otherRoute) }, nil},
 		"only polls":      {0, func(w *ward) { w.leaveCalls() }, nil},
@@ -70,7 +87,7 @@ func TestFailuresOfCallsFromBeforeASuccessAreNoOutage(t *testing.T) {
 	for i := range ids {
 		w.done(ids[i], nodes[i], throws)
 	}
-	if got := w.z.Inspect().Outages(w.now.Add(outageDelay)); len(got) > 0 {
+	if got := w.z.fleet.outages; len(got) > 0 {
 		t.Error(got)
 	}
 }
@@ -80,7 +97,7 @@ func TestAFifthOfBadRequestsIsNoOutage(t *testing.T) {
 	w.run(100, succeeds)
 	for i := range 5000 {
 		w.run(1, []result{throws, succeeds, succeeds, succeeds, succeeds}[random.IntN(5)])
-		if got := w.z.Inspect().Outages(w.now.Add(outageDelay)); len(got) > 0 {
+		if got := w.z.fleet.outages; len(got) > 0 {
 			t.Fatalf("after %d calls: %v", i, got)
 		}
 	}

@@ -54,7 +54,7 @@ func parseReport(now time.Time, subject string, data []byte) *report {
 	case subject == wire.SubjectDigest && wire.Decode(data, &d) == nil:
 		d.Repeated = true
 		r.key = d.Zone
-		r.gist = fmt.Sprint(d.Epoch, d.Slots, d.Drained, len(d.Pins), len(d.Regions), d.Copying)
+		r.gist = fmt.Sprint(d.Epoch, d.Slots, d.Drained, len(d.Pins), len(d.Regions), d.Copying, len(d.Outages))
 		if h := d.Health; h != nil {
 			r.gist += fmt.Sprint(" ", h.Problems, h.Revision)
 		}
