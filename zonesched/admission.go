@@ -19,15 +19,14 @@ const (
 	longModelWait = 10 * time.Minute
 )
 
-// overLimit checks a new call against the zone's limits. It returns nil if the call is within them. accepted is
-// the number of calls in progress.
-func (qu *queue) overLimit(now time.Time, c *call, accepted int) *rejection {
-	inv := c.inv
+// overLimit checks a new call against the zone's limits. It returns nil if the call is within them.
+func (z *Zone) overLimit(now time.Time, c *call) *rejection {
+	inv, qu := c.inv, z.queue
 	waiting, ofTenant := len(qu.waiting), qu.tenants.tenantWaiting(inv.Tenant)
 	share := qu.limitShare(now, inv, ofTenant)
 	switch {
-	case accepted >= qu.cfg.MaxCalls:
-		return qu.overloaded("the zone has %d calls in progress, its limit", accepted)
+	case len(z.calls) >= qu.cfg.MaxCalls:
+		return qu.overloaded("the zone has %d calls in progress, its limit", len(z.calls))
 	case float64(waiting) >= share*float64(qu.cfg.MaxWaiting):
 		return qu.overloaded("%d calls wait in zone %s, its limit for calls of this priority", waiting, qu.cfg.Zone)
 	case ofTenant >= qu.cfg.MaxWaiting/2 && len(qu.tenants.waiting) > 1:
@@ -37,10 +36,11 @@ func (qu *queue) overLimit(now time.Time, c *call, accepted int) *rejection {
 	case c.fn.lacksHeadroom(true) && c.fn.waiting() > qu.cfg.MaxWaiting/headroomPart:
 		return qu.overloaded("%d calls of %s wait, its limit while its running calls are stuck", c.fn.waiting(), inv.Function)
 	}
-	if r := qu.overWait(c, share); r != nil && !c.isGranted() && !c.skipsWaitLimits(now) {
-		return r
+	r := qu.overWait(c, share)
+	if r == nil || c.isGranted() || c.skipsWaitLimits(now) || z.peers.awaitsLink(now, c) {
+		return nil
 	}
-	return nil
+	return r
 }
 
 func (qu *queue) overloaded(format string, args ...any) *rejection {

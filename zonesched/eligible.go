@@ -39,9 +39,25 @@ func (pe *peers) eligible(asOf time.Time, c *call, g *grantIn, why purpose) bool
 	if (why == forKey || why == forSpeed) && pe.cfg.place().IsRegion() && !pe.isHere(g) {
 		return false
 	}
-	if !c.mustLeave && !pe.isHere(g) && !g.link.Takes(pe.traffic(asOf, c, g)) {
+	if !c.mustLeave && !pe.linkTakes(asOf, c, g) {
 		return false
 	}
+	return pe.zoneTakes(asOf, c, g)
+}
+
+func (pe *peers) linkTakes(now time.Time, c *call, g *grantIn) bool {
+	return pe.isHere(g) || g.link.Takes(pe.traffic(now, c, g))
+}
+
+// awaitsLink reports whether a zone would take the call once its link is measured. The queue here then says nothing
+// about the call's wait.
+func (pe *peers) awaitsLink(now time.Time, c *call) bool {
+	return !c.noFwd && c.inv.Forwarded == "" && slices.ContainsFunc(pe.byName, func(g *grantIn) bool {
+		return pe.zoneTakes(now, c, g) && !pe.linkTakes(now, c, g)
+	})
+}
+
+func (pe *peers) zoneTakes(asOf time.Time, c *call, g *grantIn) bool {
 	isGranted := g.left > 0 && asOf.Before(g.expires) && (!g.inputsOnly || g.hasInputs(c))
 	return isGranted && !g.hasBacklogOf(c) && pe.canRun(c, g) && !c.avoidsZone(asOf, g)
 }

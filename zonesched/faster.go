@@ -190,6 +190,9 @@ func (pe *peers) probe(now time.Time, c *call, k *policy.Candidate, hereMs float
 	isKeySearch := c.atEdge() && c.affinity != 0 && q.ratio >= 1
 	if isKeySearch {
 		budget = min(budget, budgetAfter(g.keyProbes))
+		if !k.LacksKey && c.key.savesMs >= valuableLoadMs {
+			budget = min(budget, probeBudget)
+		}
 	}
 	if pe.proof(c, g).Fails {
 		budget = min(budget, probeBudget/2)

@@ -31,7 +31,7 @@ const (
 // chooseForKey returns the home of a call's key, if that is another zone or becomes one.
 func (pe *peers) chooseForKey(now time.Time, c *call, k *policy.Candidate, startsNow bool) destination {
 	before := pe.homes.byKey[c.affinity]
-	if before.zone != nil && c.atEdge() && !pe.keepsKeys(c, before.zone) {
+	if before.zone != nil && c.atEdge() && !pe.keepsKeys(c, before.zone, startsNow) {
 		return destination{}
 	}
 	p := pe.pricer.forecast(now, c)
@@ -40,8 +40,12 @@ func (pe *peers) chooseForKey(now time.Time, c *call, k *policy.Candidate, start
 		why = forKey
 	}
 	q, found := pe.otherSide(now, c, before.zone, &p, why)
-	if !found || c.hasOnlyFailedIn(now, q.to) {
+	if !found {
 		return destination{} // while its home cannot be reached, a key runs here
+	}
+	// A bad request among the first ones must not stop the overflow of all keys.
+	if c.hasOnlyFailedIn(now, q.to) && (startsNow || c.fn.remoteIn(q.to.from).failures > toleratedFailures) {
+		return destination{}
 	}
 	h, reason := before, record.ForwardHome
 	if h.zone == nil {
@@ -106,13 +110,16 @@ func (pe *peers) weighLeaving(
 }
 
 // keepsKeys reports whether a key's calls may go to its home under the edge's rules for failures. Until its version has
-// succeeded there, one goes at a time, and a failure brings the key back.
-func (pe *peers) keepsKeys(c *call, g *grantIn) bool {
-	r := c.fn.remoteIn(g.from)
-	if r.hasOnlyFailed() && !pe.awaitsFirstResult(r) {
-		pe.homes.put(c.affinity, home{})
+// succeeded there, one goes at a time unless they would wait here, and a failure brings the key back.
+func (pe *peers) keepsKeys(c *call, g *grantIn, startsNow bool) bool {
+	switch r := c.fn.remoteIn(g.from); {
+	case !r.hasOnlyFailed():
+		return true
+	case pe.awaitsFirstResult(r):
+		return !startsNow
 	}
-	return !r.hasOnlyFailed()
+	pe.homes.put(c.affinity, home{})
+	return false
 }
 
 // isNewKey reports whether no zone has the state of the call's key, as far as this one knows.

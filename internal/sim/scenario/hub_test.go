@@ -103,3 +103,41 @@ func TestValuableKeysSettleBesideASaturatedHub(t *testing.T) {
 		}
 	}
 }
+
+// The guards for a new link and a new version must not close a healthy hub to a site's first overflow.
+func TestFirstOverflowReachesAHealthyHub(t *testing.T) {
+	const burst = "run: 5s, timeout: 100s, routes: [{name: r, burst: 30, burst_every: 30s}], "
+	for name, function := range map[string]string{
+		"large requests":         burst + "calls: {per_s: 0.2, payload: 3MB}",
+		"long calls with keys":   burst + "calls: {per_s: 0.1, affinity: 3}",
+		"bad requests with keys": "errors: 0.3, run: 500ms, calls: {per_s: 8, affinity: 8}",
+	} {
+		scene := read(t, fmt.Sprintf(`
+name: overflow
+duration: 55s
+warmup: 0s
+learn: {publish: 500ms, trees: 2, window: 256}
+network: {links: [{from: shop, to: hub, rtt: 20ms, mbps: 1000}]}
+functions: [{name: f, spread: 0.2, artifact: 1kB, memory_mb: 128, %s}]
+zones:
+  - {name: shop, site: true, nodes: [{count: 1, class: pi, slots: 2}]}
+  - {name: hub, share: 0, nodes: [{count: 1, class: xeon, slots: 64, memory_mb: 16384}]}
+`, function))
+		var runs []sim.Stats
+		for seed := range uint64(6) {
+			cfg, err := scene.Config(policies(t, "rubato")[0], seed+1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			w, err := sim.New(cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.Run(3 * time.Minute)
+			runs = append(runs, w.FunctionStats()...)
+		}
+		if all := sim.Total(runs); all.Rejected > all.Calls/100 {
+			t.Errorf("%s: %d of %d calls were rejected", name, all.Rejected, all.Calls)
+		}
+	}
+}
