@@ -175,12 +175,16 @@ func (l *Link) Ping(now time.Time) (id string, due bool) {
 	if l.Active(now) || l.acks && len(l.unacked) > 0 {
 		interval = activePingInterval
 	}
+	if l.trial.blocks {
+		interval = trialPingInterval
+	}
 	if now.Sub(l.pingedAt) < interval {
 		return "", false
 	}
 	for len(l.unacked) > 0 && now.Sub(l.unacked[0].sentAt) > lostAfter {
 		l.remove(0)
 	}
+	l.trial.blocks = false
 	l.pingedAt, l.pings = now, l.pings+1
 	id = "ping " + strconv.FormatUint(l.pings, 10) // no call's ID has a space
 	l.unacked = append(l.unacked, &Transfer{id: id, sentAt: now, ping: true})

@@ -259,13 +259,30 @@ func TestUnmeasuredLinkTakesFewLargeRequests(t *testing.T) {
 		if p.Takes(large) || !p.Takes(small) {
 			t.Fatal("want only small requests beside the first large one")
 		}
-		p.ping(chunkMs)
+		for range trialPings {
+			p.ping(1) // passes between two chunks
+			p.ping(chunkMs)
+		}
 		calls := 0
 		for ; p.Takes(large) && calls < 10; calls++ {
 			p.send(large)
 		}
 		if calls != wantCalls {
-			t.Errorf("after a ping that has waited for %v ms, the link takes %d", chunkMs, calls)
+			t.Errorf("after pings that have waited for %v ms, the link takes %d", chunkMs, calls)
+		}
+	}
+}
+
+func TestPingsAreFrequentOnlyWhileATrialBlocksCalls(t *testing.T) {
+	large := Traffic{Up: Load{Bulk: 5e6, Pulled: true}}
+	p := newPath(2, 2)
+	p.receipt(p.send(large).id, 0, 0)
+	p.ping(1)
+	p.Takes(large)
+	for i, want := range []bool{true, false} {
+		p.pass(ms(trialPingInterval))
+		if _, due := p.Ping(p.now); due != want {
+			t.Errorf("ping %d after a blocked call: due is %v", i+1, due)
 		}
 	}
 }

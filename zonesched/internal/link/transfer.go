@@ -57,7 +57,7 @@ func (l *Link) Receipt(now time.Time, id string, clockUs int64) {
 	}
 	l.arrived(now, t, minus(now, l.lastWaitMs))
 	if t.ping {
-		l.trial.pinged(t.sentAt, l.up.delayMs)
+		l.trial.pinged(t.sentAt, t.ackMs-l.RTTMs(now))
 	}
 }
 

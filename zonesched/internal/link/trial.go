@@ -4,33 +4,51 @@ import "time"
 
 // Only the response to a large request measures the uplink, and further ones would share the link with it and delay
 // that measurement. So a link without one takes few large requests, as in TCP's slow start. The response may be long in
-// coming, or never come. But chunks delay pings on a thin link, so a ping without delay shows that the requests have
+// coming, or never come. But chunks delay pings on a thin link, so pings without delay show that the requests have
 // arrived, or that the link is fast. The link then takes twice as much.
 
-// firstTrialMB is the bulk data from which the first large requests wait.
-const firstTrialMB = 1
+const (
+	// firstTrialMB is the bulk data from which the first large requests wait.
+	firstTrialMB = 1
+	// trialPings is how many pings in a row must have no delay. A single one often passes between two chunks.
+	trialPings = 4
+	// trialPingInterval is the least time between pings while a trial keeps calls off the link.
+	trialPingInterval = 200 * time.Millisecond
+)
 
 // trial is the bulk data that an unmeasured uplink was given.
 type trial struct {
 	pendingMB, arrivedMB float64
 	flowsAt              time.Time // by when the receiver pulls the latest request
+	promptPings          int       // consecutive pings without delay since flowsAt
+	blocks               bool      // it has kept a call off the link since the last ping
 }
 
-// Takes reports whether a call that need not leave may use the link.
+// Takes reports whether a call that need not leave may use the link. If not, the next ping is due sooner.
 func (l *Link) Takes(t Traffic) bool {
 	isLimited := l.acks && !l.up.measured() && mb(t.Up.Bulk) >= minBulkSampleMB
-	return !isLimited || l.trial.pendingMB < firstTrialMB+l.trial.arrivedMB
+	if isLimited && l.trial.pendingMB >= firstTrialMB+l.trial.arrivedMB {
+		l.trial.blocks = true
+		return false
+	}
+	return true
 }
 
 func (tr *trial) send(now time.Time, up Load, rttMs float64) {
 	if mb(up.Bulk) >= minBulkSampleMB {
 		tr.pendingMB += mb(up.Bulk)
 		tr.flowsAt = minus(now, -(1+pullRounds)*rttMs)
+		tr.promptPings = 0
 	}
 }
 
 func (tr *trial) pinged(sentAt time.Time, waitMs float64) {
-	if sentAt.After(tr.flowsAt) && waitMs < chunkMB*assumedPerMB {
+	if !sentAt.After(tr.flowsAt) || waitMs >= chunkMB*assumedPerMB {
+		tr.promptPings = 0
+		return
+	}
+	tr.promptPings++
+	if tr.promptPings >= trialPings {
 		tr.arrivedMB += tr.pendingMB
 		tr.pendingMB = 0
 	}
