@@ -1,6 +1,6 @@
 version: "2"
 run:
-  build-tags: [integration, compat, bystanders]
+  build-tags: [integration, compat, bystanders, links]
 linters:
   default: none
   enable: [govet, errcheck, staticcheck, ineffassign, unused, misspell, revive]
