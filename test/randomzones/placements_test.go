@@ -9,6 +9,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
@@ -215,7 +216,29 @@ func TestRandomFleets(t *testing.T) {
 	if losses := report(os.Stdout, verdicts); float64(len(losses)) > allowedFleetLosses*float64(len(verdicts)) {
 		t.Errorf("%d losses in %d fleets", len(losses), len(verdicts))
 	}
+	if *familyFlag == quietEdge && *againstFlag == "alone" {
+		reportQuietSites(t)
+	}
 	if comparesRules() && reportHarms(os.Stdout, verdicts) > 0 {
 		t.Error("fix each harmed class, or state the trade")
 	}
+}
+
+// reportQuietSites prints what sharing gains for the callers of new and rarely called sites, whom a fleet's mean hides.
+func reportQuietSites(t *testing.T) {
+	lnRatios := eachFamily(t, "1-2", func(f *fleet) (*float64, error) {
+		isQuiet := func(zone int) bool { return strings.HasPrefix(f.members[zone].zone, "quiet") }
+		var scores [2]float64
+		for i, side := range []*fleet{f, f.placements()["alone"]} {
+			classes, err := serveZones(t.Context(), side, 1, isQuiet)
+			if err != nil {
+				return nil, err
+			}
+			all := classes["all/all"]
+			scores[i] = f.score(outcome{MeanMs: all.MeanMs, Lost: all.lost()})
+		}
+		return new(math.Log(scores[0] / scores[1])), nil
+	})
+	mean := sum(lnRatios, func(r **float64) float64 { return **r }) / float64(len(lnRatios))
+	fmt.Printf("the quiet sites' score is %.3f times that without sharing\n", math.Exp(mean))
 }
