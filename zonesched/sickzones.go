@@ -105,10 +105,11 @@ func (c *call) avoidsZone(now time.Time, g *grantIn) bool {
 		if h == nil || !s.keepsAway(now, h, c.inv.Retry) {
 			continue
 		}
-		// Anonymous callers can make a route look sick, and that must not turn overflow off.
+		// Anonymous callers can make a route look sick, and that must not turn overflow off. Nor may calls that are only
+		// long, before any has failed.
 		r := c.fn.remoteIn(g.from)
-		othersSucceed := r != nil && h.failures > 0 && r.ranAt.After(h.failingSince) && now.Sub(r.ranAt) < minEjection
-		if !c.waitsLong || !othersSucceed {
+		othersSucceed := r != nil && r.ranAt.After(h.failingSince) && now.Sub(r.ranAt) < minEjection
+		if !c.waitsLong || h.failures > 0 && !othersSucceed {
 			c.avoidedZone = g.from
 			return true
 		}
@@ -150,7 +151,7 @@ func (c *call) noteForward(now time.Time) {
 	}
 	d.hungAt = now.Add(patience)
 	if !s.isUnusual(h.unanswered) {
-		h.overdueAt = d.hungAt
+		h.overdueAt = now.Add(max(patience, min(minOverdue, c.fn.spec.Timeout)))
 	}
 	h.unanswered++
 	for s := range c.subjects {

@@ -181,3 +181,19 @@ func TestServerErrorIsNoGainInSpeed(t *testing.T) {
 		t.Errorf("the failing zone has the ratio e^%.1f", r.lnRatio.v)
 	}
 }
+
+func TestUnusuallyLongCallsDoNotStopOverflow(t *testing.T) {
+	w := newNeighbors(t)
+	for i := range 3 {
+		w.leaves(fmt.Sprint("long", i))
+	}
+	w.after(3 * time.Second)
+	w.refresh()
+	for i := range 30 {
+		w.invoke(fmt.Sprint("burst", i), "f", func(inv *api.Invocation) { inv.PayBytes = 600 })
+		if find(w.acts, ActForward, "") != nil {
+			return
+		}
+	}
+	t.Error("all calls queue here, although none has failed there")
+}
