@@ -22,8 +22,9 @@ func TestResultsResumeOnTheirCommit(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"Makefile": "build:\n\tinstall -D rubato bin/rubato\nrandom-zones bench-peers:\nregion:\n\ttest -z \"$$BUSY\"\n",
-		"rubato":   "#!/bin/sh\nexec \"$PROGRAM\" \"$@\" --help >/dev/null\n",
+		"Makefile": "build:\n\tinstall -D rubato bin/rubato\nrandom-zones random-fleets bench-peers:\n" +
+			"region:\n\ttest -z \"$$BUSY\"\n",
+		"rubato": "#!/bin/sh\nexec \"$PROGRAM\" \"$@\" --help >/dev/null\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -51,6 +51,7 @@ measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 
 	--chart "$root/docs/pictures/proxies.svg"
 measure overload bin/rubato bench proxies --only spike --seeds 3
 measure random-zones make -s random-zones ZONES=1001-1200
+measure random-fleets make -s random-fleets SEEDS=1001-1100
 for run in 1 2 3; do
 	measure "warm-call-$run" bin/rubato bench invoke --web
 	measure "zone-size-$run" bin/rubato sim run scenarios/region/one-zone.yaml --costs
