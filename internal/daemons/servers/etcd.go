@@ -34,6 +34,12 @@ func (s *Servers) startEtcd(ctx context.Context, cfg Config, log *slog.Logger) e
 	}
 	started := make(chan start, 1)
 	go func() { // ends without a result after a fatal error
+		defer func() { // etcd panics if its log has no valid record
+			cause := recover()
+			if cause != nil {
+				s.failure.set("etcd", fmt.Sprintf("%v; see \"A disk is damaged\" in docs/guides/troubleshooting.md", cause))
+			}
+		}()
 		e, err := embed.StartEtcd(ec)
 		started <- start{e, err}
 	}()

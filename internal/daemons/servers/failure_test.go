@@ -23,7 +23,8 @@ var silent = slog.New(slog.DiscardHandler)
 func TestServersThatCannotStartSayWhy(t *testing.T) {
 	for _, c := range []struct{ name, file, part string }{
 		{"nats", "nats/jetstream", "the embedded NATS server has failed: Can't start JetStream"},
-		{"etcd", "etcd/member/snap/db", "the embedded etcd has failed: failed to open database"},
+		{"etcd", "etcd/member/wal/0000000000000000-0000000000000000.wal", "the embedded etcd has failed"},
+		{"damaged etcd", "etcd/member/snap/db", "is damaged (invalid database)"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -31,8 +31,8 @@ func hasRun(m *member) bool { return len(m.ClientURLs) > 0 }
 func (s *Servers) checkMembers(ctx context.Context) (joins bool, err error) {
 	s.stored, err = storedMembers(s.cfg.Dir)
 	if err != nil {
-		return false, fmt.Errorf("etcd's database in %s is damaged (%w): see \"A disk is damaged\" in "+
-			"docs/guides/troubleshooting.md", filepath.Join(s.cfg.Dir, "etcd"), err)
+		return false, fmt.Errorf("%w: etcd's database in %s is damaged (%w): see \"A disk is damaged\" in "+
+			"docs/guides/troubleshooting.md", api.ErrUnavailable, filepath.Join(s.cfg.Dir, "etcd"), err)
 	}
 	if len(s.stored) > 0 {
 		if s.isReplaced(ctx) {
