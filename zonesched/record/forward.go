@@ -85,6 +85,8 @@ func (d *Decision) explainWhyForwarded(t *text, free bool) {
 		t.say("The function had no sandbox here, and its calls had been too rare to pay for a cold start.")
 	case reason == ForwardFaster:
 		t.say("It could have run locally, but a faster zone was expected to complete it sooner.")
+	case !free && d.Forward.HereMs > 0 && d.Forward.HereMs < d.Forward.ExpectedMs:
+		t.say("The zone had no free slot, and later calls would have waited behind it.")
 	case free:
 		t.say("Another zone was expected to complete it sooner.")
 	default:
