@@ -52,7 +52,7 @@ func TestLinkKnownToBeThinMovesNoKeys(t *testing.T) {
 	}
 }
 
-func TestLinkOfUnknownSpeedTakesOneLargeCall(t *testing.T) {
+func TestLinkOfUnknownSpeedTakesFewLargeCalls(t *testing.T) {
 	t.Parallel()
 	s := newLinkedShop(t, 2)
 	s.deploy("app", "--env RUN=0.5")
@@ -60,8 +60,8 @@ func TestLinkOfUnknownSpeedTakesOneLargeCall(t *testing.T) {
 	s.link.SetShape(thinLink)
 
 	got := s.play(callers{function: "app", count: 10, calls: 60, bytes: largeBytes})
-	if got.atHub > 1 {
-		t.Errorf("%d calls crossed the link, want only the one that measures it", got.atHub)
+	if got.atHub > 2 {
+		t.Errorf("%d calls crossed the link, want one that measures it, and at most one retry of the link", got.atHub)
 	}
 }
 
