@@ -125,8 +125,8 @@ func (pe *peers) hereMs(now time.Time, c *call, k *policy.Candidate) float64 {
 	return k.CostMs() - k.PriceMs - k.MissMs - k.TailMs + pe.copyMs(now, c)
 }
 
-// blocksMs is what a call that waits for k would cost later ones, which are about as many as wait now. Without it, calls
-// would leave only once the queue is as long as the round trip, and it would stay that long.
+// blocksMs is what a call that waits for k would cost later ones, which are about as many as wait now. Without it,
+// calls would leave only once the queue is as long as the round trip, and it would stay that long.
 func (pr *pricer) blocksMs(c *call, k *policy.Candidate, p *forecast) float64 {
 	if slices.ContainsFunc(pr.cands, func(k policy.Candidate) bool { return k.Free }) {
 		return 0

@@ -39,7 +39,9 @@ func sizeOf(runMs float64) uint8 {
 // joinLane adds a call to its lane.
 func (qu *queue) joinLane(c *call) {
 	f, k, size := c.fn, classOf(c.inv.Priority), sizeOf(c.runMs)
-	i := slices.IndexFunc(f.lanes, func(q *lane) bool { return q.class == k && q.size == size && q.borrows == c.borrows() })
+	i := slices.IndexFunc(f.lanes, func(q *lane) bool {
+		return q.class == k && q.size == size && q.borrows == c.borrows()
+	})
 	if i < 0 {
 		i, f.lanes = len(f.lanes), append(f.lanes, &lane{class: k, size: size, borrows: c.borrows()})
 	}

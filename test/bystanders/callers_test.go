@@ -76,7 +76,8 @@ func (c *cluster) send(ctx context.Context, method, path string, body []byte, he
 	if err != nil {
 		return call{sent: sent, took: time.Since(sent), body: []byte(err.Error())}
 	}
-	return call{sent: sent, took: time.Since(sent), status: resp.StatusCode, id: resp.Header.Get("X-Request-Id"), body: body}
+	id := resp.Header.Get("X-Request-Id")
+	return call{sent: sent, took: time.Since(sent), status: resp.StatusCode, id: id, body: body}
 }
 
 func (c *cluster) get(path string) []byte {

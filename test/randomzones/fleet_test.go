@@ -229,7 +229,7 @@ func (f *fleet) drawMember(d dice, name string, count, cores, speed float64) mem
 	return member{class: hardware, zone: name, memoryMB: busyMB + idleMB}
 }
 
-// drawSites draws up to three kinds of sites, and their hub. The first kind has the fleet's load if it forwards nothing.
+// drawSites draws up to three kinds of sites, and their hub. The first kind has the fleet's load without a link.
 func (f *fleet) drawSites(d dice, sites int) {
 	kinds := min(d.oneOf(1, 1, 2, 3), float64(sites))
 	for k := range int(kinds) {

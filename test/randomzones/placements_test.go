@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	familyFlag  = flag.String("family", "", "of the fleets: edge, regions, siblings or quiet-edge (default: a few of each)")
+	familyFlag  = flag.String("family", "", "of the fleets: edge, regions, siblings or quiet-edge (default: all)")
 	lengthFlag  = flag.Float64("length", 1, "multiplies the duration and the warm-up of fleets")
 	againstFlag = flag.String("against", "", "the only rival of fleets, such as never, or alone for no sharing")
 )
