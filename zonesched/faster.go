@@ -35,7 +35,7 @@ const (
 	// probeBudget limits the time that probes may lose, as a share of the function's run time.
 	probeBudget = .02
 	// maxRemoteLoad is the share of busy slots above which a zone gets no calls that could start here. Its grants also
-	// count slots that it only expects to become free.
+	// count slots that it only expects to become free. Under edgeRules, only keys have this limit; see congestionMs.
 	maxRemoteLoad = .9
 	// probeLinks is how many round trips a call must run to serve as a probe.
 	probeLinks = 3
