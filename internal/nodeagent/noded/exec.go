@@ -202,7 +202,9 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, began, dead
 	call.Log = output
 	res, err := b.sb.Invoke(ctx, &call)
 	ev.Took = time.Since(began)
-	ev.S3, ev.Download = b.s3.Take()
+	use, times := b.s3.Take()
+	ev.S3 = use
+	ev.Download, ev.StoreWait = times.Download, times.FirstByte
 	output.end()
 	switch {
 	case err != nil:

@@ -10,21 +10,29 @@ import (
 // Meter counts the reads of one sandbox. The zero value is ready, and it is safe for concurrent use. Bytes are counted
 // before the function receives them, so a Take after a call has all that the call has read.
 type Meter struct {
-	mu       sync.Mutex
-	use      api.S3Use
-	waits    int       // misses in progress
-	since    time.Time // up to when download is counted
-	download time.Duration
+	mu    sync.Mutex
+	use   api.S3Use
+	waits int       // misses in progress
+	since time.Time // up to when times are counted
+	times Times
 }
 
-// Take returns the counts since the last Take, and for how long at least one miss was in progress.
-func (m *Meter) Take() (use api.S3Use, download time.Duration) {
+// Times says how long a sandbox has waited for the store.
+type Times struct {
+	// Download is the time for which at least one miss was in progress. FirstByte is the part of it in which all of them
+	// still waited for the store's response.
+	Download, FirstByte time.Duration
+}
+
+// Take returns the counts and times since the last Take.
+func (m *Meter) Take() (api.S3Use, Times) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceLocked()
-	use, download = m.use, m.download
-	m.use, m.download = api.S3Use{}, 0
-	return use, download
+	use, times := m.use, m.times
+	m.use = api.S3Use{}
+	m.times = Times{}
+	return use, times
 }
 
 func (m *Meter) add(use api.S3Use) {
@@ -33,12 +41,16 @@ func (m *Meter) add(use api.S3Use) {
 	m.use.Add(use)
 }
 
-// downloading counts the time from start until done is first called.
+// downloading counts the time from start until done is first called. It is called when the response begins.
 func (m *Meter) downloading(start time.Time) (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waits++; m.waits == 1 && start.After(m.since) {
-		m.since = start
+	m.waits++
+	if m.waits == 1 {
+		if start.After(m.since) {
+			m.since = start
+		}
+		m.times.FirstByte += time.Since(m.since)
 	}
 	return sync.OnceFunc(func() {
 		m.mu.Lock()
@@ -51,7 +63,7 @@ func (m *Meter) downloading(start time.Time) (done func()) {
 func (m *Meter) advanceLocked() {
 	now := time.Now()
 	if m.waits > 0 {
-		m.download += now.Sub(m.since)
+		m.times.Download += now.Sub(m.since)
 	}
 	m.since = now
 }

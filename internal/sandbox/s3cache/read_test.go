@@ -28,7 +28,7 @@ func warm(t *testing.T) (*rig, []byte) {
 	r, a := newRig(t, 64<<20), data(1, big)
 	r.store.Put("bucket", "a", a)
 	r.get("/bucket/a", a)
-	if use, download := r.meter.Take(); use != (api.S3Use{Misses: 1, DownloadedBytes: big}) || download <= 0 {
+	if use, download := r.meter.Take(); use != (api.S3Use{Misses: 1, DownloadedBytes: big}) || download.Download <= 0 {
 		t.Errorf("a miss counts as %+v in %v", use, download)
 	}
 	r.wantSize("a", big)
@@ -42,7 +42,7 @@ func TestHitCostsOneRequestAndOneByte(t *testing.T) {
 	r.with(unsignedRange).get("/bucket/a", a[big-10:], "Range", "bytes=-10")
 	r.with(unsignedRange).get("/bucket/a", a[70000:70010], "Range", rangeOf(70000, 70010))
 	use, download := r.meter.Take()
-	if use != (api.S3Use{Hits: 4, SavedBytes: 2*big + 20}) || download != 0 {
+	if use != (api.S3Use{Hits: 4, SavedBytes: 2*big + 20}) || download != (Times{}) {
 		t.Errorf("hits count as %+v in %v", use, download)
 	}
 	if requests, sent := r.store.Requests.Load(), r.store.Sent.Load(); requests != 5 || sent != big+4 {
@@ -371,7 +371,7 @@ func TestStalledStoreEndsTheSharing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &hit{proxy: &proxy{meter: &Meter{}}, request: &request{Request: &http.Request{}}}
 		_, err := h.await(newSegment("", big), 0)
-		if _, waited := h.proxy.meter.Take(); !errors.Is(err, errAbandoned) || waited != blockTimeout {
+		if _, waited := h.proxy.meter.Take(); !errors.Is(err, errAbandoned) || waited != (Times{Download: blockTimeout}) {
 			t.Errorf("%v after %v", err, waited)
 		}
 	})
@@ -389,7 +389,7 @@ func TestOverlappingMissesCountOnce(t *testing.T) {
 		<-time.After(time.Second)
 		second()
 		<-time.After(time.Second)
-		if _, after := m.Take(); before != 2*time.Second || after != time.Second {
+		if _, after := m.Take(); before != (Times{2 * time.Second, time.Second}) || after != (Times{time.Second, 0}) {
 			t.Errorf("%v, then %v", before, after)
 		}
 	})
