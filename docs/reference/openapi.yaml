@@ -4250,7 +4250,7 @@ components:
         affinity_ms: {type: number, description: Gain from the affinity key; negative.}
         evict_ms: {type: number, description: Cost of the sandboxes that it would evict.}
         push_ms: {type: number, description: Cost of the objects or key state that it would displace.}
-        contention_ms: {type: number, description: Time that it would add to other calls on the node.}
+        contention_ms: {type: number, description: Time that it would add to other calls on the node or at its store.}
         tail_ms: {type: number, description: Weight of a model's run taking much longer than predicted.}
         strand_ms: {type: number, description: Cost of the slots that it would leave without memory.}
         price_ms: {type: number, description: From `price_weight`.}

@@ -15,7 +15,7 @@ type Cost struct {
 	PriceMs    float64 `json:"price_ms,omitempty"`  // the owner's weight of the node's price
 	MissMs     float64 `json:"miss_ms,omitempty"`   // the owner's weight of a missed deadline
 	// TailMs is for model servers only.
-	ContentionMs float64 `json:"contention_ms,omitempty"` // the time that it adds to the other calls there
+	ContentionMs float64 `json:"contention_ms,omitempty"` // the time that it adds to other calls
 	TailMs       float64 `json:"tail_ms,omitempty"`       // the weight of a run that takes much longer than predicted
 }
 
