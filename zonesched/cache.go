@@ -14,7 +14,8 @@ type cache struct {
 	unlisted int64 // bytes that are not reported by name: small objects
 
 	objects map[uint64]int64 // size by hash of the object's key; changed by add and remove only
-	filter  filter           // of objects
+	ghosts  ghosts
+	filter  filter // of objects
 
 	// sum is the checksum of objects. The node reports its own: see compareObjects.
 	sum        uint64
@@ -46,11 +47,10 @@ func (ca *cache) add(key uint64, bytes int64) bool {
 	return !had
 }
 
-// remove removes an object and reports whether it was cached.
-func (ca *cache) remove(key uint64) bool {
-	bytes, had := ca.objects[key]
-	if !had {
-		return false
+// remove removes an object and returns its size.
+func (ca *cache) remove(key uint64) (bytes int64, had bool) {
+	if bytes, had = ca.objects[key]; !had {
+		return 0, false
 	}
 	ca.bytes -= bytes
 	ca.sum -= api.ObjectMark(key, bytes)
@@ -61,7 +61,7 @@ func (ca *cache) remove(key uint64) bool {
 			ca.filter.add(k)
 		}
 	}
-	return true
+	return bytes, true
 }
 
 // hold adds an object to n's cache and to the fleet's index.
@@ -71,17 +71,18 @@ func (n *node) hold(key uint64, bytes int64) {
 	}
 }
 
-// unhold removes an object from both.
-func (n *node) unhold(key uint64) {
-	had := n.cache.remove(key)
+// unhold removes an object from both, and returns its size.
+func (n *node) unhold(key uint64) int64 {
+	bytes, had := n.cache.remove(key)
 	if !had {
-		return
+		return 0
 	}
 	if at := removeUnordered(n.fleet.objects[key], n); len(at) == 0 {
 		delete(n.fleet.objects, key)
 	} else {
 		n.fleet.objects[key] = at
 	}
+	return bytes
 }
 
 // holdOnly removes all objects but those in keys, which n must hold.
@@ -135,3 +136,46 @@ const filterGone = 16
 func (f *filter) add(key uint64) { f.bits[key>>6&7] |= 1 << (key & 63) }
 
 func (f *filter) lacks(key uint64) bool { return f.bits[key>>6&7]&(1<<(key&63)) == 0 }
+
+// ghosts remembers the objects that a node's cache has evicted, until it has evicted as many bytes again (as ARC
+// does: Megiddo and Modha, FAST 2003). If an object is fetched again in that time, a cache of twice the size would
+// still have had it. The share of such objects sets the cost of further evictions.
+type ghosts struct {
+	// limit is what the cache held when it last evicted an object, in bytes; 0 if it never did. It limits the bytes
+	// that are remembered. It also stands for the size of the cache if the node does not report one.
+	limit int64
+	queue []ghost // oldest first
+	bytes int64
+}
+
+type ghost struct {
+	key   uint64 // hash of the object's key
+	bytes int64
+}
+
+// maxGhosts is how many objects are remembered of one node.
+const maxGhosts = 1024
+
+// evicted remembers an object that was evicted. For each one that it forgets, refetchRate learns that the object did
+// not come back.
+func (g *ghosts) evicted(key uint64, bytes, held int64, refetchRate *ewma) {
+	g.limit = max(held, 1)
+	g.queue, g.bytes = append(g.queue, ghost{key, bytes}), g.bytes+bytes
+	for g.bytes > g.limit || len(g.queue) > maxGhosts {
+		g.bytes -= g.queue[0].bytes
+		g.queue = g.queue[1:]
+		refetchRate.add(0)
+	}
+}
+
+// fetched tells refetchRate that an object was fetched again, if it was remembered.
+func (g *ghosts) fetched(key uint64, refetchRate *ewma) {
+	for i := range g.queue {
+		if g.queue[i].key == key {
+			g.bytes -= g.queue[i].bytes
+			g.queue = append(g.queue[:i], g.queue[i+1:]...)
+			refetchRate.add(1)
+			return
+		}
+	}
+}

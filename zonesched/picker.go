@@ -177,7 +177,7 @@ func (pk *picker) readAhead(h *holding, picks []picked) {
 	for i := range picks {
 		n := picks[i].n
 		sum += uint64(n.spec.class) + uint64(n.reserved.slots[0]) + n.columns.data.Hash
-		sum += uint64(n.cache.bytes) + uint64(n.cache.maxBytes) + n.cache.filter.bits[0]
+		sum += uint64(n.cache.bytes) + uint64(n.cache.ghosts.limit) + n.cache.filter.bits[0]
 	}
 	for i := range picks {
 		n := picks[i].n

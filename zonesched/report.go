@@ -236,10 +236,15 @@ func (n *node) delta(now time.Time, m *wire.Completion, epoch api.Epoch) {
 // applyObjects applies the changes of n's cache.
 func (n *node) applyObjects(m *wire.Completion) {
 	for i := range m.Objects {
-		n.hold(api.Hash(m.Objects[i].Key), m.Objects[i].Bytes)
+		key := api.Hash(m.Objects[i].Key)
+		n.hold(key, m.Objects[i].Bytes)
+		n.cache.ghosts.fetched(key, &n.fleet.refetchRate)
 	}
-	for _, key := range m.Evicted {
-		n.unhold(api.Hash(key))
+	for _, k := range m.Evicted {
+		key := api.Hash(k)
+		if bytes := n.unhold(key); bytes > 0 {
+			n.cache.ghosts.evicted(key, bytes, n.cache.bytes, &n.fleet.refetchRate)
+		}
 	}
 }
 
