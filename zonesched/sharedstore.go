@@ -40,7 +40,7 @@ func (s *slowdown) ratio() float64 {
 
 // sharedStore is what the zone has measured of the object store, or of one S3 store.
 type sharedStore struct {
-	slowdown
+	slowdown                 // weighted, see add: only ratios of these sums have a meaning
 	bytes          float64   // of those downloads, with the same weights
 	busyMs, spanMs float64   // decaying sums of their times, and of the gaps between their completions
 	at             time.Time // of the last completion
@@ -104,13 +104,11 @@ func (fl *fleet) storeOf(run *wire.Run) *sharedStore {
 
 // measureStore learns from a download of r, and returns the stretch that its store had before.
 //
-// The download is compared with speeds that its node and its store have both reached. A speed that is only assumed
-// would make each slow link look like a congested store. The wait for the first byte does not count: a distant store
-// has it at any load, and further downloads do not lengthen it.
+// Of an S3 download, only the transfer counts. The wait for a distant store's first byte and the pauses of a slow
+// reader occur at any load, and further downloads do not lengthen them.
 func (n *node) measureStore(now time.Time, r *running, m *wire.Completion, bytes int64, tookMs float64) float64 {
 	isFromStore := r.downloads && len(r.run.Sources) == 0
-	lacksFirstByte := m.S3.DownloadedBytes > 0 && m.StoreWaitMs == 0 // nodes of 0.10.0 do not report it
-	if !isFromStore || lacksFirstByte {
+	if !isFromStore {
 		return 1
 	}
 	store := n.fleet.storeOf(r.run)
@@ -118,18 +116,23 @@ func (n *node) measureStore(now time.Time, r *running, m *wire.Completion, bytes
 	mbps := mbpsOf(float64(bytes), tookMs)
 	n.link.provenMbps = max(n.link.provenMbps, mbps)
 	store.provenMbps = max(store.provenMbps, mbps)
-	aloneMs, transferMs := n.spec.transferMs(bytes), tookMs-m.StoreWaitMs
+	aloneMs, transferMs := n.spec.transferMs(bytes), tookMs
+	if m.S3.DownloadedBytes > 0 {
+		transferMs = min(m.TransferMs, tookMs)
+	}
 	if r.h.fn == nil || aloneMs <= 0 || transferMs <= 0 {
 		return stretch
 	}
 
-	// predictedMs includes what the download was to lose to the others on its node's link.
-	predictedMs := aloneMs + r.linkStallMs
-	expectedMbps := min(n.spec.linkMbps, store.provenMbps)
-	provenMbps := min(expectedMbps, n.link.provenMbps)
-	store.add(now, float64(bytes), transferMs, predictedMs*n.spec.linkMbps/provenMbps, provenMbps)
-	r.h.fn.reads.add(readsDecay, transferMs, predictedMs*n.spec.linkMbps/expectedMbps)
+	// idleMs is the time at a speed, with what the download was to lose to the others on its node's link.
+	idleMs := func(mbps float64) float64 { return (aloneMs + r.linkStallMs) * n.spec.linkMbps / mbps }
+	// The function is slowed if it is slower than predicted. The store needs stronger evidence: the node itself must
+	// have reached the speed, or each slow link that is not measured yet would look like a congested store.
+	predictedMbps := min(n.spec.linkMbps, store.provenMbps)
+	reachedMbps := min(predictedMbps, n.link.provenMbps)
+	r.h.fn.reads.add(readsDecay, transferMs, idleMs(predictedMbps))
 	r.h.fn.reads.store = store
+	store.add(now, float64(bytes), transferMs, idleMs(reachedMbps), reachedMbps)
 	if store.stretch(now) >= congestedFrom {
 		n.fleet.congestedAt = now
 	}

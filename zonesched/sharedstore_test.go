@@ -41,7 +41,7 @@ func (b *storeBed) newRead(function string) *api.Invocation {
 	return &api.Invocation{ID: id, Tenant: "t", Function: function, Hints: hints}
 }
 
-// transfer is the time of a download, and the part of it before the first byte.
+// transfer is the time of a download, and the part of it before the first byte or in pauses of the function.
 type transfer struct{ tookMs, waitMs float64 }
 
 func each(tookMs, waitMs float64) func(string) transfer {
@@ -68,7 +68,7 @@ func (b *storeBed) rounds(function string, count int, pause time.Duration, timeO
 			took := timeOn(run.Node)
 			b.done(run.ID, run.Node, func(m *wire.Completion) {
 				m.FetchedBytes, m.S3.DownloadedBytes, m.Sandboxes = storeObjectBytes, storeObjectBytes, nil
-				m.FetchMs, m.StoreWaitMs = took.tookMs, took.waitMs
+				m.FetchMs, m.TransferMs = took.tookMs, took.tookMs-took.waitMs
 			})
 		}
 		b.after(pause)
@@ -94,13 +94,13 @@ func TestOnlyOverlappingSlowTransfersGiveAStoreAPrice(t *testing.T) {
 		pause    time.Duration
 		isPriced bool
 	}{
-		"congested":                      {each(400, 1), 0, true},
-		"congested and distant":          {each(700, 300), 0, true},
-		"busy, but fast":                 {each(100, 1), 0, false},
-		"slow, but idle":                 {each(400, 1), time.Minute, false},
-		"slow first byte":                {each(400, 301), 0, false},
-		"uneven first byte":              {uneven, 0, false},
-		"nodes that do not report waits": {each(400, 0), 0, false},
+		"congested":                 {each(400, 1), 0, true},
+		"congested and distant":     {each(700, 300), 0, true},
+		"busy, but fast":            {each(100, 1), 0, false},
+		"slow, but idle":            {each(400, 1), time.Minute, false},
+		"slow first byte or reader": {each(400, 301), 0, false},
+		"uneven first byte":         {uneven, 0, false},
+		"nodes of 0.10.0":           {each(400, 400), 0, false},
 	} {
 		b := newStoreBed(t)
 		b.rounds("f", 1, 0, each(100, 1))

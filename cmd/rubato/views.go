@@ -93,8 +93,8 @@ explain the latest call. "rubato invoke -v" prints the ID of a call.
 The table has one row per candidate node, and * marks the chosen one. Columns include:
 
   BOUND MS      predicted upper bound on the execution time
-  IMPACT MS     cost to other calls: evicted sandboxes and objects, and
-                slots left without memory
+  IMPACT MS     cost to other calls: evicted sandboxes and objects, slots left
+                without memory, and their delay at a link, store or core
   PENALTY MS    cost from the function's --price-weight and --miss-weight
   COST MS       total cost, by which the scheduler ranks nodes
   EXPECTED MS   predicted latency, with its likely range

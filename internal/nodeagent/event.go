@@ -29,7 +29,7 @@ const (
 	// Result (its last output).
 	EvStarted
 	// EvExecuted: ActExec completed. ID, Sandbox, Outcome, Code, Err (message), Result, HTTP, Streams, Broken,
-	// Status, NotDelivered, Took, Body, S3, Download, StoreWait.
+	// Status, NotDelivered, Took, Body, S3, Download, Transfer.
 	EvExecuted
 	// EvWorking: the function returned a result some time ago, but still works. Sandbox, Run (that call). EvReady
 	// follows.
@@ -123,10 +123,10 @@ type Event struct {
 	Bytes  int64
 	Upload bool
 	// S3 counts the sandbox's reads through the proxy since its last EvExecuted. Download is the time for which at
-	// least one miss was in progress, and StoreWait the part of it before the store's responses.
-	S3                  api.S3Use
-	Download, StoreWait time.Duration
-	Server              *api.ModelServer
+	// least one miss was in progress, and Transfer the part of it that wire.Completion.TransferMs reports.
+	S3                 api.S3Use
+	Download, Transfer time.Duration
+	Server             *api.ModelServer
 	// Out: accept no more calls.
 	Out bool
 	// Deleted: the whole function no longer exists.

@@ -69,9 +69,9 @@ func TestHintsAreNotFetchedAndDownloadsCountAsFetch(t *testing.T) {
 	use := api.S3Use{Misses: 1, DownloadedBytes: mb}
 	b.step(Event{
 		Kind: EvExecuted, ID: "i", Sandbox: b.up("a"), Took: time.Second, S3: use,
-		Download: time.Second / 4, StoreWait: time.Second / 10,
+		Download: time.Second / 4, Transfer: time.Second / 10,
 	})
-	if c := b.want(ActComplete).Completion; c.FetchMs != 250 || c.RunMs != 750 || c.StoreWaitMs != 100 || c.S3 != use {
+	if c := b.want(ActComplete).Completion; c.FetchMs != 250 || c.RunMs != 750 || c.TransferMs != 100 || c.S3 != use {
 		t.Errorf("completion %+v", c)
 	}
 }

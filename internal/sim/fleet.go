@@ -537,7 +537,7 @@ func (f *fleet) executed(n *node, w *work) {
 	ev.ResultBytes = w.resultBytes
 	if w.s3 != nil {
 		ev.S3, ev.Download = w.s3.use, w.s3.download
-		ev.StoreWait = min(max(n.group.StoreRTT, time.Microsecond), ev.Download) // 0 would mean that it is not measured
+		ev.Transfer = max(ev.Download-n.group.StoreRTT, 0)
 	}
 	switch {
 	case w.crashes:

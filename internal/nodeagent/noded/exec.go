@@ -204,7 +204,7 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, began, dead
 	ev.Took = time.Since(began)
 	use, times := b.s3.Take()
 	ev.S3 = use
-	ev.Download, ev.StoreWait = times.Download, times.FirstByte
+	ev.Download, ev.Transfer = times.Download, times.Transfer
 	output.end()
 	switch {
 	case err != nil:

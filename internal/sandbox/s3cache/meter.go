@@ -1,6 +1,7 @@
 package s3cache
 
 import (
+	"io"
 	"sync"
 	"time"
 
@@ -13,15 +14,16 @@ type Meter struct {
 	mu    sync.Mutex
 	use   api.S3Use
 	waits int       // misses in progress
+	reads int       // of their bodies, in progress
 	since time.Time // up to when times are counted
 	times Times
 }
 
 // Times says how long a sandbox has waited for the store.
 type Times struct {
-	// Download is the time for which at least one miss was in progress. FirstByte is the part of it in which all of them
-	// still waited for the store's response.
-	Download, FirstByte time.Duration
+	// Download is the time for which at least one miss was in progress. Transfer is the part of it in which the proxy
+	// waited for more of a body. The rest has passed before the first byte, or while the function did not read.
+	Download, Transfer time.Duration
 }
 
 // Take returns the counts and times since the last Take.
@@ -41,16 +43,13 @@ func (m *Meter) add(use api.S3Use) {
 	m.use.Add(use)
 }
 
-// downloading counts the time from start until done is first called. It is called when the response begins.
+// downloading counts the time from start until done is first called.
 func (m *Meter) downloading(start time.Time) (done func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.waits++
-	if m.waits == 1 {
-		if start.After(m.since) {
-			m.since = start
-		}
-		m.times.FirstByte += time.Since(m.since)
+	if m.waits == 1 && start.After(m.since) {
+		m.since = start
 	}
 	return sync.OnceFunc(func() {
 		m.mu.Lock()
@@ -60,10 +59,32 @@ func (m *Meter) downloading(start time.Time) (done func()) {
 	})
 }
 
+func (m *Meter) addReads(count int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.advanceLocked()
+	m.reads += count
+}
+
+// meteredBody is the body of a miss. The time of its reads counts as transfer.
+type meteredBody struct {
+	io.ReadCloser
+	meter *Meter
+}
+
+func (b meteredBody) Read(p []byte) (int, error) {
+	b.meter.addReads(1)
+	defer b.meter.addReads(-1)
+	return b.ReadCloser.Read(p)
+}
+
 func (m *Meter) advanceLocked() {
 	now := time.Now()
 	if m.waits > 0 {
 		m.times.Download += now.Sub(m.since)
+	}
+	if m.reads > 0 {
+		m.times.Transfer += now.Sub(m.since)
 	}
 	m.since = now
 }

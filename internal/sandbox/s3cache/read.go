@@ -118,7 +118,7 @@ func (p *proxy) countMiss(r *request, resp *http.Response, start time.Time) {
 	p.meter.add(api.S3Use{Misses: 1})
 	done := p.meter.downloading(start)
 	resp.Body = &tap{
-		body: resp.Body, end: done,
+		body: meteredBody{resp.Body, p.meter}, end: done,
 		see: func(b []byte) { p.meter.add(api.S3Use{DownloadedBytes: int64(len(b))}) },
 	}
 }

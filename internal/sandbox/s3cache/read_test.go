@@ -28,7 +28,7 @@ func warm(t *testing.T) (*rig, []byte) {
 	r, a := newRig(t, 64<<20), data(1, big)
 	r.store.Put("bucket", "a", a)
 	r.get("/bucket/a", a)
-	if use, download := r.meter.Take(); use != (api.S3Use{Misses: 1, DownloadedBytes: big}) || download.Download <= 0 {
+	if use, download := r.meter.Take(); use != (api.S3Use{Misses: 1, DownloadedBytes: big}) || download.Transfer <= 0 {
 		t.Errorf("a miss counts as %+v in %v", use, download)
 	}
 	r.wantSize("a", big)
@@ -389,8 +389,25 @@ func TestOverlappingMissesCountOnce(t *testing.T) {
 		<-time.After(time.Second)
 		second()
 		<-time.After(time.Second)
-		if _, after := m.Take(); before != (Times{2 * time.Second, time.Second}) || after != (Times{time.Second, 0}) {
+		if _, after := m.Take(); before.Download != 2*time.Second || after.Download != time.Second {
 			t.Errorf("%v, then %v", before, after)
+		}
+	})
+}
+
+func TestOnlyTheWaitForABodyCountsAsTransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m Meter
+		from, store := io.Pipe()
+		start := time.Now()
+		<-time.After(4 * time.Second) // the first byte
+		done := m.downloading(start)
+		<-time.After(2 * time.Second) // the function's pause
+		time.AfterFunc(time.Second, func() { _ = store.Close() })
+		_, _ = meteredBody{from, &m}.Read(make([]byte, 1))
+		done()
+		if _, times := m.Take(); times != (Times{Download: 7 * time.Second, Transfer: time.Second}) {
+			t.Errorf("%+v", times)
 		}
 	})
 }
