@@ -9,28 +9,38 @@ import (
 // So a function would never grow beyond the caches and links of its first nodes. Its avoidable downloads therefore add
 // up, like its waits, and pay for a prewarm.
 
-// nodeForData counts what c's download on the candidate taken costs beyond that on the best free node without a
-// sandbox. It returns that node once the function has lost as much as a whole start, and otherwise nil.
+// nodeForData counts the most that c would save on a free node, if that had a sandbox, against its download on the
+// candidate taken. It returns that node once the function has lost as much as a whole start, and otherwise nil.
 func (pr *pricer) nodeForData(c *call, taken int) *node {
 	f, k := c.fn, &pr.cands[taken]
 	_, isRubato := pr.policies.acting(c).(*policy.Rubato)
 	if !isRubato || !k.Warm() || k.MissingBytes == 0 || f.coldMs.n == 0 {
 		return nil
 	}
-	best := k
+	var best *node
+	mostMs := 0.0
 	for i := range pr.cands {
 		x := &pr.cands[i]
 		// A sandbox in a node's last memory would make the next start there evict.
-		if x.Free && !x.Warm() && !x.FillsMemory && x.DownloadMs < best.DownloadMs {
-			best = x
+		if !x.Free || x.Warm() || x.FillsMemory {
+			continue
+		}
+		if savesMs := k.DownloadMs - x.DownloadMs - max(runMsOf(x)-runMsOf(k), 0); savesMs > mostMs {
+			best = pr.fleet.nodes[x.Node]
+			mostMs = savesMs
 		}
 	}
-	f.avoidableDownloadsMs += k.DownloadMs - best.DownloadMs
-	n := pr.fleet.nodes[best.Node]
+	if best == nil || c.firstMs() > mostMs { // no call would take the new sandbox
+		return nil
+	}
+	f.avoidableDownloadsMs += mostMs
 	isPaid := f.avoidableDownloadsMs >= f.coldMs.v+f.reloadMs()
-	if best == k || !isPaid || f.h.warming() > 0 || !n.profile.totals.hasSpareSlots() || !rule.On(rule.DataGrowth) {
+	if !isPaid || f.h.warming() > 0 || !best.profile.totals.hasSpareSlots() || !rule.On(rule.DataGrowth) {
 		return nil
 	}
 	f.avoidableDownloadsMs = 0
-	return n
+	return best
 }
+
+// runMsOf is the predicted execution on k without fetch and start.
+func runMsOf(k *policy.Candidate) float64 { return max(k.Est.MedianMs()-k.Est.SetupMs, 0) }
