@@ -50,14 +50,15 @@ measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s -
 measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 61 --seeds 5 \
 	--chart "$root/docs/pictures/proxies.svg"
 measure overload bin/rubato bench proxies --only spike --seeds 3
-measure random-zones make -s random-zones ZONES=1001-1200
+measure random-zones make -s random-zones ZONES=6001-6200
 measure random-fleets make -s random-fleets SEEDS=1001-1100
 for run in 1 2 3; do
 	measure "warm-call-$run" bin/rubato bench invoke --web
 	measure "zone-size-$run" bin/rubato sim run scenarios/region/one-zone.yaml --costs
 	measure "region-$run" make -s region
 done
-for scene in models objects bursts unequal hot leave; do
+measure peers-objects make -s bench-peers PEERS_FLAGS="--scenes objects --seeds 1 2 3 4 5 6"
+for scene in models bursts unequal hot leave; do
 	measure "peers-$scene" make -s bench-peers PEERS_FLAGS="--scenes $scene"
 done
 
