@@ -30,6 +30,10 @@ func (p withSetup) Estimate(r *api.Request, cands []api.Candidate, out []api.Est
 func TestAvoidableDownloadsPayForAPrewarm(t *testing.T) {
 	input := api.Object{Key: "t/x", Bytes: 1 << 20}
 	hasInput := func(hb *wire.Heartbeat) { hb.Objects = []api.Object{input} }
+	isSmall := func(hb *wire.Heartbeat) {
+		hasInput(hb)
+		hb.MemMB = 150
+	}
 	for name, c := range map[string]struct {
 		policy             string
 		warmIsFull         bool
@@ -40,7 +44,7 @@ func TestAvoidableDownloadsPayForAPrewarm(t *testing.T) {
 		"it has the input":         {"rubato", false, hasInput, 10, 0, 10},
 		"it has capacity":          {"rubato", true, func(*wire.Heartbeat) {}, 10, 0, 10},
 		"it would download too":    {"rubato", false, func(*wire.Heartbeat) {}, 10, 0, 0},
-		"it would be left full":    {"rubato", false, func(hb *wire.Heartbeat) { hasInput(hb); hb.MemMB = 150 }, 10, 0, 0},
+		"it would be left full":    {"rubato", false, isSmall, 10, 0, 0},
 		"another policy is in use": {"cidre", false, hasInput, 10, 0, 0},
 		"it runs slowly":           {"rubato", false, hasInput, 200, 0, 0},
 		"first calls are slow":     {"rubato", false, hasInput, 10, 200, 0},

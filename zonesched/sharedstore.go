@@ -89,13 +89,9 @@ func (sr *storeReads) stretch(now time.Time) float64 {
 	return min(sr.ratio(), sr.store.stretch(now))
 }
 
-// storeOf returns the store from which a dispatch reads. Only completed downloads make an entry, so there is at most
-// one for each store in the nodes' settings.
-func (fl *fleet) storeOf(run *wire.Run) *sharedStore {
-	name := ""
-	if len(run.Call.Hints) > 0 {
-		name = run.Fn.S3
-	}
+// store returns the entry of a store. Only completed downloads make one, so there is at most one for each store in the
+// nodes' settings.
+func (fl *fleet) store(name string) *sharedStore {
 	if fl.stores[name] == nil {
 		fl.stores[name] = &sharedStore{}
 	}
@@ -111,15 +107,17 @@ func (n *node) measureStore(now time.Time, r *running, m *wire.Completion, bytes
 	if !isFromStore {
 		return 1
 	}
-	store := n.fleet.storeOf(r.run)
+	name, transferMs := "", tookMs
+	if len(r.run.Call.Hints) > 0 && m.S3.DownloadedBytes > 0 {
+		name = r.run.Fn.S3
+		transferMs = min(m.TransferMs, tookMs)
+	}
+	store := n.fleet.store(name)
 	stretch := store.stretch(now)
 	mbps := mbpsOf(float64(bytes), tookMs)
 	n.link.provenMbps = max(n.link.provenMbps, mbps)
 	store.provenMbps = max(store.provenMbps, mbps)
-	aloneMs, transferMs := n.spec.transferMs(bytes), tookMs
-	if m.S3.DownloadedBytes > 0 {
-		transferMs = min(m.TransferMs, tookMs)
-	}
+	aloneMs := n.spec.transferMs(bytes)
 	if r.h.fn == nil || aloneMs <= 0 || transferMs <= 0 {
 		return stretch
 	}

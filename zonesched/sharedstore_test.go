@@ -48,13 +48,20 @@ func each(tookMs, waitMs float64) func(string) transfer {
 	return func(string) transfer { return transfer{tookMs, waitMs} }
 }
 
+func oneSlow(node string) transfer {
+	if node == "n3" {
+		return transfer{1000, 1}
+	}
+	return transfer{100, 1}
+}
+
 // rounds lets all nodes download at the same time, and pauses after each round.
 func (b *storeBed) rounds(function string, count int, pause time.Duration, timeOn func(node string) transfer) {
 	b.t.Helper()
 	for range count {
 		var runs []Action
 		longestMs := 0.0
-		for range 4 {
+		for range b.z.fleet.totals.slots {
 			inv := b.newRead(function)
 			run := find(b.step(&Event{Kind: EvArrive, Call: inv}), ActRun, inv.ID)
 			if run == nil {
@@ -146,12 +153,6 @@ func TestAStoreThatLimitsEachConnectionHasNoPrice(t *testing.T) {
 }
 
 func TestASlowNodeIsNotTakenForACongestedStore(t *testing.T) {
-	oneSlow := func(node string) transfer {
-		if node == "n3" {
-			return transfer{1000, 1}
-		}
-		return transfer{100, 1}
-	}
 	for _, wasFast := range []bool{false, true} {
 		b := newStoreBed(t)
 		if wasFast {
@@ -177,17 +178,13 @@ func TestAFirstDownloadFromACongestedStoreDoesNotCondemnItsNode(t *testing.T) {
 		b.rounds("f", 1, 0, each(100, 1))
 		unlucky := b.z.fleet.byName["n3"]
 		unlucky.link = storeLink{resource: unlucky.link.resource}
-		b.rounds("f", 1, 0, func(node string) transfer {
-			switch {
-			case node == "n3":
-				return transfer{1000, 1}
-			case isCongested:
-				return transfer{300, 1}
-			}
-			return transfer{100, 1}
-		})
+		b.rounds("f", 1, 0, oneSlow)
+		b.z.stopUsing(unlucky, &unlucky.health.draining) // it gets no second download
+		if isCongested {
+			b.rounds("f", 2, 0, each(400, 1))
+		}
 		unlucky.updateLink(b.now)
-		if mbps := b.mbps("n3"); (mbps > 400) != isCongested {
+		if mbps := b.mbps("n3"); (mbps > 200) != isCongested {
 			t.Errorf("congested %v: the node has %.0f Mbit/s", isCongested, mbps)
 		}
 	}
@@ -209,16 +206,32 @@ func TestAStoresPriceKeepsTheLimitOnWaiting(t *testing.T) {
 		b.rounds("f", 1, 0, each(100, 1))
 		b.rounds("f", 8, 0, each(400, 1))
 		download := policy.Candidate{
-			Free: true, Sandbox: api.SandboxWarm, MissingBytes: 10 * storeObjectBytes, Est: api.Estimate{Mu: math.Log(1000)},
+			Free: true, Sandbox: api.SandboxWarm, MissingBytes: 10 * storeObjectBytes,
+			Est: api.Estimate{Mu: math.Log(1000)},
 		}
 		b.z.fleet.nodes[0].contendStore(b.now, b.z.fleet.fns["t/f"], &download)
 		holder := policy.Candidate{StartMs: 5000, Sandbox: api.SandboxWarm}
 		for waitedMs, want := range map[float64]policy.Verb{0.8 * c.limitMs: policy.Delay, c.limitMs: policy.Run} {
 			call := policy.Call{WaitedMs: waitedMs, DeadlineMs: math.Inf(1)}
-			if got := policy.NewRubato(cfg).Decide(&call, []policy.Candidate{download, holder}, b.z.rng); got.Verb != want {
+			got := policy.NewRubato(cfg).Decide(&call, []policy.Candidate{download, holder}, b.z.rng)
+			if got.Verb != want {
 				t.Errorf("%s: after %v ms: %v", name, waitedMs, got.Clause)
 			}
 		}
+	}
+}
+
+func TestAStoresPriceDoesNotCountAsContentionForCores(t *testing.T) {
+	b := newStoreBed(t)
+	b.rounds("f", 1, 0, each(100, 1))
+	b.rounds("f", 8, 0, each(400, 1))
+	n, c := b.z.fleet.nodes[0], &call{fn: b.z.fleet.fns["t/f"]}
+	n.cpu.units = 0.5
+	cached, missing := policy.Candidate{}, policy.Candidate{MissingBytes: storeObjectBytes}
+	n.contend(b.now, c, &cached)
+	n.contend(b.now, c, &missing)
+	if cached.CoresMs == 0 || missing.CoresMs != cached.CoresMs || missing.ContentionMs <= cached.ContentionMs {
+		t.Errorf("with the input %+v, without it %+v", cached, missing)
 	}
 }
 

@@ -22,7 +22,8 @@ type Meter struct {
 // Times says how long a sandbox has waited for the store.
 type Times struct {
 	// Download is the time for which at least one miss was in progress. Transfer is the part of it in which the proxy
-	// waited for more of a body. The rest has passed before the first byte, or while the function did not read.
+	// received and cached a body. The rest has passed before the first byte, while the function did not read, or while
+	// it followed another sandbox's download.
 	Download, Transfer time.Duration
 }
 

@@ -371,7 +371,8 @@ func TestStalledStoreEndsTheSharing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &hit{proxy: &proxy{meter: &Meter{}}, request: &request{Request: &http.Request{}}}
 		_, err := h.await(newSegment("", big), 0)
-		if _, waited := h.proxy.meter.Take(); !errors.Is(err, errAbandoned) || waited != (Times{Download: blockTimeout}) {
+		_, waited := h.proxy.meter.Take()
+		if !errors.Is(err, errAbandoned) || waited != (Times{Download: blockTimeout}) {
 			t.Errorf("%v after %v", err, waited)
 		}
 	})
