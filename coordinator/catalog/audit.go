@@ -50,7 +50,7 @@ func (c Command) Stamped(unixMs int64, author string, verified bool) (Command, e
 // IsAudited reports whether the command should get a stamp. The others are what daemons find out, or their bookkeeping.
 func (c *Command) IsAudited() bool {
 	switch c.Kind {
-	case PutZone, DeleteZone, PutTenant, DeleteTenant, PutPool, RollbackPool, PutShares, ConfirmPurge:
+	case PutZone, DeleteZone, PutTenant, DeleteTenant, PutPool, RollbackPool, PutShares, ConfirmPurge, RaiseLimits:
 		return false
 	case PutFunction:
 		return c.Function == nil || !c.Function.IsModel()

@@ -19,7 +19,7 @@ import (
 )
 
 // Limits. A command that would exceed one is rejected with a code. Nothing is evicted. The limits are part of the log's
-// format (see Command.Validate).
+// format (see Command.Validate). RaiseLimits multiplies three of them: Catalog.Limits returns those in force.
 const (
 	// MaxCommandBytes limits an encoded command. Every replica writes each command to disk.
 	MaxCommandBytes = 256 << 10
@@ -82,6 +82,7 @@ func reject(code api.Code, format string, args ...any) Result {
 type Catalog struct {
 	index  uint64
 	offset uint64 // see restored.go
+	raised bool   // see limits.go
 	chain  Hash
 	// version is the newest one of the commands. After Restore it is that of the snapshot, which can be lower.
 	version int
@@ -106,10 +107,14 @@ type Catalog struct {
 	live         [numEntryKinds]int
 	usage        map[string]Usage // by tenant
 	accessSum    AccessSum
-	deleting     int                      // accounts in the state api.TenantDeleting
+	deleting     map[string]bool          // tenants whose accounts are in the state api.TenantDeleting
 	fleet        map[string]*api.Resource // sites and revocations, by key
 	// siteSums cover the accounts and tokens that joined sites get, by tenant. "" has the issuers.
 	siteSums map[string]AccessSum
+	// owned lists each tenant's entries, including deleted ones. "" has those of no tenant.
+	owned map[string][]entryID
+	zones map[string]*Entry // including deleted ones
+	pins  map[string]int    // how often a zone is named, see PinnedZones
 }
 
 // New returns an empty catalog. Every replica starts with it.
@@ -117,6 +122,7 @@ func New() *Catalog {
 	return &Catalog{
 		version: 1, entries: map[entryID]*Entry{}, requests: newRequestLog(), audit: newAuditLog(),
 		usage: map[string]Usage{}, fleet: map[string]*api.Resource{}, siteSums: map[string]AccessSum{},
+		deleting: map[string]bool{}, owned: map[string][]entryID{}, zones: map[string]*Entry{}, pins: map[string]int{},
 	}
 }
 
@@ -208,6 +214,9 @@ func (c *Catalog) change(index uint64, cmd *Command) Result {
 		return c.stepRollout(index, cmd)
 	case FinishRestore:
 		return c.finishRestore(index)
+	case RaiseLimits:
+		c.raised = true
+		return Result{}
 	case PutZone:
 		return c.putZone(index, *cmd.Zone)
 	case DeleteZone:

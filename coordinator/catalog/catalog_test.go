@@ -222,7 +222,7 @@ func TestUnreadableCommandChangesNothing(t *testing.T) {
 func TestVersions(t *testing.T) {
 	newest := function("t", "f")
 	newest.Runtime, newest.Web, newest.Batching = api.RuntimeProcess, &api.Web{}, true
-	command, err := EncodeCommand(Command{Kind: PutFunction, Function: newest, EagerIfNew: true})
+	command, err := EncodeCommand(Command{Kind: PutFunction, Function: newest, EagerIfNew: true, Target: 7})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,6 +231,7 @@ func TestVersions(t *testing.T) {
 	if r, err := c.ApplyEncoded(2, command); err != nil || r.Code != api.CodeOK {
 		t.Fatal(r, err)
 	}
+	c.Apply(3, Command{Kind: RaiseLimits})
 	var buf bytes.Buffer
 	if _, err := c.Snapshot().WriteTo(&buf); err != nil {
 		t.Fatal(err)

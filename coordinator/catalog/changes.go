@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 	"sort"
 	"strings"
@@ -65,6 +66,19 @@ type entryID struct {
 
 func (e *Entry) id() entryID { return entryID{e.Kind, e.Key} }
 
+// tenant returns the owner of the entry, or "".
+func (e *Entry) tenant() string {
+	switch e.Kind {
+	case FunctionEntry:
+		return e.Function.Tenant
+	case ResourceEntry:
+		return e.Resource.Tenant
+	case TenantEntry:
+		return e.Key
+	}
+	return ""
+}
+
 // size estimates the encoded length.
 func (e *Entry) size() int {
 	n := 32 + len(e.Key)
@@ -91,10 +105,21 @@ func (c *Catalog) get(kind EntryKind, key string) *Entry {
 	return nil
 }
 
-func (c *Catalog) list(kind EntryKind) []*Entry {
-	out := make([]*Entry, 0, c.live[kind])
-	for id, e := range c.entries {
-		if id.kind == kind && !e.Deleted {
+// entriesOf yields a tenant's entries, including deleted ones. With "" it yields those of no tenant.
+func (c *Catalog) entriesOf(tenant string) iter.Seq[*Entry] {
+	return func(yield func(*Entry) bool) {
+		for _, id := range c.owned[tenant] {
+			if !yield(c.entries[id]) {
+				return
+			}
+		}
+	}
+}
+
+// sortedOfKind returns the entries of a kind that are not deleted, in order of key.
+func sortedOfKind(entries iter.Seq[*Entry], kind EntryKind) (out []*Entry) {
+	for e := range entries {
+		if e.Kind == kind && !e.Deleted {
 			out = append(out, e)
 		}
 	}
@@ -109,6 +134,8 @@ func (c *Catalog) set(e *Entry) {
 	if old := c.entries[id]; old != nil {
 		c.count(old, -1)
 		c.stale++
+	} else {
+		c.owned[e.tenant()] = append(c.owned[e.tenant()], id)
 	}
 	c.entries[id] = e
 	c.count(e, 1)
@@ -123,6 +150,10 @@ func (c *Catalog) count(e *Entry, by int) {
 	if e.Kind == FunctionEntry || e.Kind == ResourceEntry {
 		c.deployedRev = max(c.deployedRev, e.Rev)
 	}
+	if e.Kind == ZoneEntry {
+		c.zones[e.Key] = e // an entry is only ever replaced
+	}
+	c.countPins(e, by)
 	c.names[e.Kind] += by
 	if !e.Deleted {
 		c.live[e.Kind] += by
@@ -140,8 +171,10 @@ func (c *Catalog) count(e *Entry, by int) {
 		c.accessSum.Add(e.Resource, by)
 		c.countForFleet(e.Resource, by)
 		c.usage[of] = c.usage[of].add(u, by)
-		if a := e.Resource.Account; a != nil && a.State == api.TenantDeleting {
-			c.deleting += by
+		if a := e.Resource.Account; a != nil && a.State == api.TenantDeleting && by > 0 {
+			c.deleting[of] = true
+		} else if a != nil {
+			delete(c.deleting, of)
 		}
 	}
 }
@@ -167,12 +200,30 @@ func (c *Catalog) compact() {
 // Start with 0, and pass the returned rev to the next call. While more is true, there is more to fetch at once.
 // When it is false, the copy is complete as of rev. One command changes one entry, so a page never splits a revision.
 func (c *Catalog) Changes(since uint64, limit int) (entries []Entry, rev uint64, more bool) {
+	return c.ChangesFor("", since, limit)
+}
+
+// maxSkipped limits the entries that one page for a joined site skips, since commands wait for it.
+const maxSkipped = 1 << 17
+
+// ChangesFor is Changes without the entries that do not concern a joined site. So a page can be empty although there is
+// more. For "" and for an unknown site, it skips nothing.
+func (c *Catalog) ChangesFor(site string, since uint64, limit int) (entries []Entry, rev uint64, more bool) {
+	concerns := c.concernsSite(site)
 	i := sort.Search(len(c.revs), func(i int) bool { return c.revs[i] > since })
 	rev = since
-	size := 0
+	size, skipped := 0, 0
 	for ; i < len(c.log); i++ {
 		e := c.entries[c.log[i]]
 		if e.Rev != c.revs[i] {
+			continue
+		}
+		if skipped == maxSkipped {
+			return entries, rev, true
+		}
+		if !concerns(e) {
+			skipped++
+			rev = e.Rev
 			continue
 		}
 		size += e.size()

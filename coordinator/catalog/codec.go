@@ -14,7 +14,7 @@ import (
 // be upgraded one by one. Propose a new version only when every replica can read it.
 const (
 	// LogVersion is the newest version. docs/internals/protocol.md lists what each one added.
-	LogVersion    = 9
+	LogVersion    = 10
 	oldestCommand = 1
 )
 

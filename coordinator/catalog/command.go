@@ -17,7 +17,7 @@ type Kind uint8
 // The kinds of commands.
 const (
 	// PutFunction adds Function as the next version of its name. It also sets MaxRunning and Private, if Controls has
-	// them.
+	// them. A restore sets Target to the number that the version had, which it gets unless the name had a higher one.
 	PutFunction Kind = 1
 	// DeleteFunction removes every version of Tenant/Name.
 	DeleteFunction Kind = 2
@@ -82,6 +82,8 @@ const (
 	SetMark Kind = 31
 	// FinishRestore raises all further revisions by Target, a Unix time in ms. See restored.go.
 	FinishRestore Kind = 32
+	// RaiseLimits multiplies the limits on names, versions and bytes by ten, for good. See limits.go.
+	RaiseLimits Kind = 33
 )
 
 var kinds = [...]string{
@@ -94,7 +96,7 @@ var kinds = [...]string{
 	PauseSchedule: "pause-schedule", ResumeSchedule: "resume-schedule", SetPrivate: "set-private", Restart: "restart",
 	SetAccess: "set-access", ConfirmPurge: "confirm-purge", RetireZone: "retire-zone",
 	PauseSource: "pause-source", ResumeSource: "resume-source", SetEagerForwarding: "set-eager-forwarding",
-	StepRollout: "step-rollout", SetMark: "set-mark", FinishRestore: "finish-restore",
+	StepRollout: "step-rollout", SetMark: "set-mark", FinishRestore: "finish-restore", RaiseLimits: "raise-limits",
 }
 
 func (k Kind) String() string {
@@ -253,7 +255,7 @@ func (c *Command) Validate() error {
 		return errors.Join(c.validateName(), api.CheckAlias(c.Alias.Name))
 	case StepRollout:
 		return errors.Join(c.validateName(), cmp.Or(c.Step, &api.RolloutStep{}).Validate())
-	case FinishRestore:
+	case FinishRestore, RaiseLimits:
 		return nil
 	case Restart:
 		return c.validateName()
@@ -294,6 +296,9 @@ func (c *Command) validateFunction() error {
 	}
 	if n := functionBytes(c.Function); n > MaxFunctionBytes {
 		return fmt.Errorf("%w: function record of %d bytes: want at most %d", api.ErrTooLarge, n, MaxFunctionBytes)
+	}
+	if c.Target > maxOffset || (c.Target != 0 && c.Plan != nil) {
+		return fmt.Errorf("%w: version number %d: want at most %d, and no rollout", api.ErrInvalid, c.Target, maxOffset)
 	}
 	if c.Plan != nil {
 		return errors.Join(c.Function.Validate(), c.Plan.Validate())

@@ -18,6 +18,8 @@ import (
 func (c *Command) Version() int {
 	v := 1
 	switch {
+	case c.Kind == RaiseLimits, c.Kind == PutFunction && c.Target != 0:
+		v = RaisedVersion
 	case c.Kind == SetMark, len(c.Marks) > 0, c.Kind == FinishRestore:
 		v = 9
 	case c.Zone != nil && c.Zone.Generation != 0, c.Resource != nil && ResourceVersion(c.Resource) == shopsVersion:
@@ -187,6 +189,9 @@ func (s *Snapshot) version() byte {
 	}
 	if s.head.Offset > 0 {
 		v = restoredVersion
+	}
+	if s.head.Raised {
+		v = RaisedVersion
 	}
 	for _, e := range s.entries {
 		v = max(v, e.version())

@@ -55,6 +55,26 @@ func (c *Catalog) SiteView(name string) (v SiteView) {
 	return v
 }
 
+// concernsSite returns a filter for the entries that a joined site may need: the settings, the shares, the issuers, and
+// what belongs to its present and former tenants. It only saves round trips. The relay decides what the site gets.
+func (c *Catalog) concernsSite(name string) func(*Entry) bool {
+	r := c.fleet[api.ResourceKey(api.KindSite, "", name)]
+	if r == nil {
+		return func(*Entry) bool { return true }
+	}
+	hosted := map[string]bool{"": true}
+	for _, tenant := range r.Site.Tenants {
+		hosted[tenant] = true
+	}
+	for _, former := range r.Site.Former {
+		hosted[former.Name] = true
+	}
+	return func(e *Entry) bool {
+		isFleet := e.Kind == ZoneEntry || e.Kind == ResourceEntry && e.Resource.Kind.IsFleet()
+		return !isFleet && hosted[e.tenant()]
+	}
+}
+
 // checkSite rejects a site that has the link or a zone of another one.
 func (c *Catalog) checkSite(r *api.Resource) Result {
 	for _, other := range c.Fleet() {

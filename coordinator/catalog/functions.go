@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
@@ -54,8 +55,9 @@ func (c *Catalog) putFunction(index uint64, cmd *Command) Result {
 		return reject(api.CodeNotFound, "tenant %s", f.Tenant)
 	}
 	id := entryID{FunctionEntry, f.ID()}
-	if c.entries[id] == nil && c.Usage("").Names >= MaxFunctions {
-		return reject(api.CodeOverloaded, "the catalog has %d function names, which is its limit", MaxFunctions)
+	limits := c.Limits()
+	if c.entries[id] == nil && c.Usage("").Names >= limits.Names {
+		return reject(api.CodeOverloaded, "the catalog has %d function names, which is its limit", limits.Names)
 	}
 	old := c.anyFunction(id.key)
 	if current := old.Current(); current != nil && current.IsModel() != f.IsModel() {
@@ -65,8 +67,8 @@ func (c *Catalog) putFunction(index uint64, cmd *Command) Result {
 	if next == old {
 		return Result{Rev: c.entries[id].Rev, Version: old.Last}
 	}
-	if n := c.versions + len(next.WithCandidate()) - len(old.Versions); n > MaxVersions {
-		return reject(api.CodeOverloaded, "the catalog has %d function versions, which is its limit", MaxVersions)
+	if c.exceeds(c.versions, len(next.WithCandidate())-len(old.Versions), limits.Versions) {
+		return reject(api.CodeOverloaded, "the catalog has %d function versions, which is its limit", limits.Versions)
 	}
 	if cmd.KeepEarlier {
 		c.keepDisplaced(old, next)
@@ -89,9 +91,9 @@ func (c *Catalog) putFunction(index uint64, cmd *Command) Result {
 
 // setFunction replaces old by next, if the catalog has capacity for it. version is for the result.
 func (c *Catalog) setFunction(index uint64, key string, old, next *FunctionVersions, version uint64) Result {
-	if c.bytes+next.size()-old.size() > MaxCatalogBytes {
-		return reject(api.CodeOverloaded,
-			"the catalog has %d bytes of functions, its limit is %d", c.bytes, MaxCatalogBytes)
+	limit := c.Limits().Bytes
+	if c.exceeds(c.bytes, next.size()-old.size(), limit) {
+		return reject(api.CodeOverloaded, "the catalog has %d bytes of functions, its limit is %d", c.bytes, limit)
 	}
 	c.set(&Entry{Rev: index, Kind: FunctionEntry, Key: key, Function: next})
 	return Result{Rev: index, Version: version}
@@ -142,11 +144,22 @@ func (c *Catalog) Function(tenant, name string) *FunctionVersions {
 
 // Functions lists a tenant's functions, in order of tenant and name. With an empty tenant it lists all functions.
 func (c *Catalog) Functions(tenant string) []*FunctionVersions {
+	entries := c.entriesOf(tenant)
+	if tenant == "" {
+		entries = maps.Values(c.entries)
+	}
 	var out []*FunctionVersions
-	for _, e := range c.list(FunctionEntry) {
-		if tenant == "" || e.Function.Tenant == tenant {
-			out = append(out, e.Function)
-		}
+	for _, e := range sortedOfKind(entries, FunctionEntry) {
+		out = append(out, e.Function)
 	}
 	return out
+}
+
+// EachFunction yields all functions in any order, which takes much less time than Functions.
+func (c *Catalog) EachFunction(yield func(*FunctionVersions) bool) {
+	for _, e := range c.entries {
+		if e.Kind == FunctionEntry && !e.Deleted && !yield(e.Function) {
+			return
+		}
+	}
 }

@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -44,9 +46,9 @@ func (c *Catalog) setAccount(index uint64, r api.Resource, old *api.Account) Res
 // silence: a site that is offline still has its data.
 func (c *Catalog) zonesWithData(tenant string) (names []string) {
 	without := c.zonesWithout(tenant)
-	for id, e := range c.entries {
-		if id.kind == ZoneEntry && !e.Retired && !without[id.key] {
-			names = append(names, id.key)
+	for name, e := range c.zones {
+		if !e.Retired && !without[name] {
+			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
@@ -120,33 +122,28 @@ func beneficiaries(r *api.Resource) (tenants []string) {
 }
 
 // Deleting returns the number of tenants that are being deleted.
-func (c *Catalog) Deleting() int { return c.deleting }
+func (c *Catalog) Deleting() int { return len(c.deleting) }
 
 // PurgeSteps returns the next commands, at most limit, for the tenants that are being deleted. Commit them, and ask
-// again. There are none while the deletions only wait for zones. It reads the whole catalog if there is a deletion.
+// again. There are none while the deletions only wait for zones.
 func (c *Catalog) PurgeSteps(nowMs int64, limit int) (steps []Command) {
-	if c.deleting == 0 {
-		return nil
+	deleting := slices.Sorted(maps.Keys(c.deleting))
+	entries := slices.Collect(c.entriesOf("")) // the issuers and the settings can name a tenant
+	for _, tenant := range deleting {
+		entries = slices.AppendSeq(entries, c.entriesOf(tenant))
 	}
-	var accounts []*api.Resource
-	deleting := map[string]bool{}
-	for _, e := range c.entries {
-		if r := e.Resource; r != nil && r.Account != nil && r.Account.State == api.TenantDeleting {
-			accounts, deleting[r.Name] = append(accounts, r), true
-		}
-	}
-	for i, id := range c.log {
-		if e := c.entries[id]; e.Rev == c.revs[i] && !e.Deleted {
-			if cmd, needed := c.purgeStep(e, deleting, nowMs); needed {
-				steps = append(steps, cmd)
-			}
+	slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.Rev, b.Rev) })
+	for _, e := range entries {
+		cmd, needed := c.purgeStep(e, c.deleting, nowMs)
+		if needed && !e.Deleted {
+			steps = append(steps, cmd)
 		}
 	}
 	slices.SortStableFunc(steps, func(a, b Command) int { return purgeOrder(a.Kind) - purgeOrder(b.Kind) })
 	if len(steps) == 0 {
-		slices.SortFunc(accounts, func(a, b *api.Resource) int { return strings.Compare(a.Name, b.Name) })
-		for _, r := range accounts {
-			steps = append(steps, c.lastSteps(r, nowMs)...)
+		for _, tenant := range deleting {
+			account := c.get(ResourceEntry, api.ResourceKey(api.KindAccount, tenant, tenant))
+			steps = append(steps, c.lastSteps(account.Resource, nowMs)...)
 		}
 	}
 	return steps[:min(len(steps), limit)]

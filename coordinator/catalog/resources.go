@@ -61,9 +61,10 @@ func (c *Catalog) setResource(index uint64, r api.Resource) Result {
 			return Result{Rev: old.Rev}
 		}
 	}
-	if after := c.Usage("").Plus(c.resourceGrowth(&r)); after.Names > MaxFunctions || after.Bytes > MaxCatalogBytes {
-		return reject(api.CodeOverloaded, "the catalog is full: it holds %d names and %d bytes",
-			MaxFunctions, MaxCatalogBytes)
+	used, adds := c.Usage(""), c.resourceGrowth(&r)
+	limits := limitsOf(c.raised, reserveOf(&r))
+	if c.exceeds(used.Names, adds.Names, limits.Names) || c.exceeds(used.Bytes, adds.Bytes, limits.Bytes) {
+		return reject(api.CodeOverloaded, "the catalog is full: it holds %d names and %d bytes", limits.Names, limits.Bytes)
 	}
 	return c.storeResource(index, r)
 }

@@ -10,7 +10,7 @@ import "github.com/rubato-faas/rubato/api"
 const (
 	// restoredVersion is the oldest version of the log that has FinishRestore.
 	restoredVersion = 9
-	// maxOffset keeps revisions exact in JSON.
+	// maxOffset keeps revisions and version numbers exact in JSON.
 	maxOffset = 1 << 50
 )
 

@@ -78,7 +78,7 @@ func (c *Catalog) checkRollout(cmd *Command) Result {
 // deployed returns the function after a PutFunction, without the command's controls.
 func (f *FunctionVersions) deployed(cmd *Command) *FunctionVersions {
 	if cmd.Plan == nil {
-		return f.with(cmd.Function, f.Last+1)
+		return f.with(cmd.Function, max(f.Last+1, cmd.Target))
 	}
 	next := *f
 	next.Last++

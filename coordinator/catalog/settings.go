@@ -146,7 +146,7 @@ func (c *Catalog) Policy() map[string]string {
 // Zones lists the zones, in order of name.
 func (c *Catalog) Zones() []Zone {
 	var out []Zone
-	for _, e := range c.list(ZoneEntry) {
+	for _, e := range sortedOfKind(maps.Values(c.zones), ZoneEntry) {
 		out = append(out, *e.Zone)
 	}
 	return out
@@ -154,11 +154,8 @@ func (c *Catalog) Zones() []Zone {
 
 // DeletedZones lists the names of the zones that were deleted and are not retired, in order.
 func (c *Catalog) DeletedZones() (names []string) {
-	if c.names[ZoneEntry] == c.live[ZoneEntry] {
-		return nil
-	}
-	for id, e := range c.entries {
-		if id.kind == ZoneEntry && e.Deleted && !e.Retired {
+	for _, e := range c.zones {
+		if e.Deleted && !e.Retired {
 			names = append(names, e.Key)
 		}
 	}
@@ -169,7 +166,7 @@ func (c *Catalog) DeletedZones() (names []string) {
 // Tenants lists the tenants, in order of name.
 func (c *Catalog) Tenants() []Tenant {
 	var out []Tenant
-	for _, e := range c.list(TenantEntry) {
+	for _, e := range sortedOfKind(maps.Values(c.entries), TenantEntry) {
 		out = append(out, *e.Tenant)
 	}
 	return out

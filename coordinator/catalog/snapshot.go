@@ -34,6 +34,7 @@ type snapshotHeader struct {
 	Entries  int    `msgpack:"e"`
 	Audit    int    `msgpack:"au,omitempty"`
 	Offset   uint64 `msgpack:"of,omitempty"`
+	Raised   bool   `msgpack:"rl,omitempty"`
 }
 
 // Snapshot is the catalog at one index. It shares the entries, which are never modified. So it is cheap to take, and
@@ -57,7 +58,7 @@ func (c *Catalog) Snapshot() *Snapshot {
 	s.audit = slices.Clone(c.audit.all)
 	s.head = snapshotHeader{
 		Index: c.index, Chain: c.chain, Pools: len(s.pools), Requests: len(s.requests), Entries: len(s.entries),
-		Audit: len(s.audit), Offset: c.offset,
+		Audit: len(s.audit), Offset: c.offset, Raised: c.raised,
 	}
 	return s
 }
@@ -143,13 +144,16 @@ func restore(in *recordReader) (*Catalog, error) {
 	if err := in.record(&head); err != nil {
 		return nil, err
 	}
+	// Each name may be an account, whose tenant has an entry too.
+	maxEntries := 2*limitsOf(head.Raised, denialReserve).Names + MaxTenants + MaxZoneNames + int(numEntryKinds)
 	if head.Pools < 0 || head.Pools > KeepPools || head.Requests < 0 || head.Requests > MaxRequests ||
-		head.Entries < 0 || head.Entries > 2*MaxFunctions+MaxTenants+MaxZoneNames+int(numEntryKinds) {
+		head.Entries < 0 || head.Entries > maxEntries {
 		return nil, fmt.Errorf("%w: counts %d, %d, %d above their limits",
 			api.ErrInvalid, head.Pools, head.Requests, head.Entries)
 	}
 	c := New()
 	c.offset = head.Offset
+	c.raised = head.Raised
 	c.index, c.chain, c.version = head.Index, head.Chain, int(magic[len(snapshotMagic)])
 	if err := c.restoreRecords(in, &head); err != nil {
 		return nil, err

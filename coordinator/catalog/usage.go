@@ -49,19 +49,17 @@ func (c *Catalog) Usage(tenant string) Usage {
 }
 
 // InheritedNames returns how many of a tenant's Usage.Names are left from a deleted tenant with its name. Those are the
-// deleted entries and revoked tokens from before its first deployment, which adds its TenantEntry again. It reads the
-// whole catalog if there was such a tenant.
+// deleted entries and revoked tokens from before its first deployment, which adds its TenantEntry again.
 func (c *Catalog) InheritedNames(tenant string) (names int) {
 	account := c.get(ResourceEntry, api.ResourceKey(api.KindAccount, tenant, tenant))
 	if account == nil || account.Resource.Account.DeletedMs == 0 {
 		return 0
 	}
 	since := cmp.Or(c.get(TenantEntry, tenant), account).Rev
-	for _, e := range c.entries {
+	for e := range c.entriesOf(tenant) {
 		r := e.Resource
-		isOwn := r != nil && r.Tenant == tenant || e.Function != nil && e.Function.Tenant == tenant
 		isRevoked := r != nil && r.Token != nil && r.Token.RevokedMs != 0
-		if isOwn && e.Rev < since && (e.Deleted || isRevoked) {
+		if e.Kind != TenantEntry && e.Rev < since && (e.Deleted || isRevoked) {
 			names++
 		}
 	}

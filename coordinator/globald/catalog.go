@@ -27,6 +27,7 @@ type catalogService struct {
 	self        *replica
 	artifacts   *gc.Collector
 	quota       *quota
+	raiser      *limitRaiser
 	limits      tenantLimits
 	former      formerCode
 	checkSilent func(ctx context.Context, zone string) error
@@ -39,8 +40,8 @@ type catalogService struct {
 func newCatalogService(self *replica, artifacts *gc.Collector) *catalogService {
 	return &catalogService{
 		audit: &auditLog{self: self}, former: formerCode{byTenant: map[string][]formerArtifact{}},
-		self: self, artifacts: artifacts, quota: newQuota(), rejections: rate.Sometimes{Interval: time.Minute},
-		failures: rate.Sometimes{Interval: time.Second},
+		self: self, artifacts: artifacts, quota: newQuota(), raiser: &limitRaiser{self: self},
+		rejections: rate.Sometimes{Interval: time.Minute}, failures: rate.Sometimes{Interval: time.Second},
 	}
 }
 
@@ -67,6 +68,12 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	if err != nil {
 		return catalog.Result{}, err
 	}
+	if cmd.Kind == catalog.RaiseLimits {
+		return catalog.Result{}, fmt.Errorf("%w: only the coordinators' leader raises the limits", api.ErrInvalid)
+	}
+	if cmd.Kind == catalog.PutFunction && cmd.Target != 0 && !c.IsRestore() {
+		return catalog.Result{}, fmt.Errorf("%w: only a restore may choose the number of a version", api.ErrInvalid)
+	}
 	if cmd.Kind == catalog.SetAccess || cmd.Kind == catalog.RetireZone || cmd.Kind == catalog.FinishRestore {
 		if err := s.verify(c); err != nil {
 			return catalog.Result{}, err
@@ -79,6 +86,7 @@ func (s *catalogService) apply(ctx context.Context, c *wire.Control) (catalog.Re
 	}
 	if r := cmd.Resource; r != nil && r.Revocation != nil {
 		ctx = context.WithValue(ctx, revokedMachine{}, r.Revocation.Machine)
+		s.raiser.beforeRevocation(ctx)
 	}
 	release, err := s.quota.reserve(s.self.raft, &cmd)
 	if err != nil {
@@ -210,9 +218,9 @@ func (s *catalogService) onPull(p *wire.CatalogPull, replyTo string) {
 // maxPageEntries limits a page with accounts, tokens and issuers, which are small and many.
 const maxPageEntries = 4 * wire.MaxChanges
 
-// pageOf is Catalog.Changes, where accounts, tokens and issuers do not count for wire.MaxChanges.
-func pageOf(c *catalog.Catalog, since uint64) (entries []catalog.Entry, rev uint64, more bool) {
-	entries, rev, more = c.Changes(since, maxPageEntries)
+// pageOf is Catalog.ChangesFor, where accounts, tokens and issuers do not count for wire.MaxChanges.
+func pageOf(c *catalog.Catalog, site string, since uint64) (entries []catalog.Entry, rev uint64, more bool) {
+	entries, rev, more = c.ChangesFor(site, since, maxPageEntries)
 	others := 0
 	for i := range entries {
 		if r := entries[i].Resource; r != nil && r.Kind.IsAccess() && !r.Kind.IsFleet() {
@@ -233,7 +241,7 @@ func changesFor(c *catalog.Catalog, p *wire.CatalogPull) wire.CatalogChanges {
 	if view.ID != p.View {
 		since = 0
 	}
-	entries, rev, more := pageOf(c, since)
+	entries, rev, more := pageOf(c, p.Site, since)
 	ch := wire.CatalogChanges{
 		Rev: rev, More: more, Latest: c.Revision(), AccessSum: sum.Wire(),
 		View: view.ID, SiteRev: view.Rev, Reset: p.Site != "" && since == 0,

@@ -8,6 +8,7 @@
 //   - announcer tells the zones what is new;
 //   - sharedModel merges the zones' trees, and commits the manifest;
 //   - sweeper deletes unused objects, and inspector finds lost ones;
+//   - limitRaiser raises the catalog's limits when they come near;
 //   - purger removes deleted tenants from the catalog;
 //   - peers queries the other replicas.
 //
@@ -205,6 +206,7 @@ func (d *Daemon) loop(ctx context.Context) {
 			d.inspector.startIfDue()
 			d.catalog.audit.checkIfDue()
 			d.purger.startIfDue()
+			d.catalog.raiser.startIfDue()
 		case <-ctx.Done():
 			return
 		case <-d.self.ctx.Done():
@@ -265,9 +267,11 @@ func (d *Daemon) healthCheck() *wire.HealthCheck {
 		c = *d.deps.HealthCheck()
 	}
 	if d.Leads() {
-		var used catalog.Usage
-		_ = d.self.raft.ReadStale(func(c *catalog.Catalog) { used = c.Usage("") }) // catalogChanged logs the error
-		c.Remarks = slices.Concat(d.inspector.remarks(), capacityRemarks(used), c.Remarks)
+		var capacity []wire.Remark
+		_ = d.self.raft.ReadStale(func(c *catalog.Catalog) { // catalogChanged logs the error
+			capacity = capacityRemarks(c.Usage(""), c.Limits(), c.LimitsRaised())
+		})
+		c.Remarks = slices.Concat(d.inspector.remarks(), capacity, c.Remarks)
 	}
 	if d.self.raft.Stalled() {
 		c.MarkDiskFailed()
@@ -333,4 +337,5 @@ func (d *Daemon) catalogChanged() {
 	}
 	d.announcer.announce()
 	d.inspector.startIfDue()
+	d.catalog.raiser.startIfDue()
 }

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/coordinator/raftlog"
 	"github.com/rubato-faas/rubato/internal/base/fair"
@@ -15,8 +14,8 @@ import (
 // quota keeps a tenant from using up the catalog (package fair). The limits are those of the replicated log, which
 // itself rejects commands only when nothing is left for anybody.
 type quota struct {
-	limit            catalog.Usage
-	namesPerFunction int // see Config
+	limit            catalog.Usage // until catalog.RaiseLimits
+	namesPerFunction int           // see Config
 
 	mu      sync.Mutex
 	pending map[string]catalog.Usage // what commands in progress add, by tenant
@@ -24,28 +23,28 @@ type quota struct {
 }
 
 func newQuota() *quota {
-	return &quota{
-		limit: catalog.Usage{
-			Names: catalog.MaxFunctions, Versions: catalog.MaxVersions, Bytes: catalog.MaxCatalogBytes,
-		},
-		pending: map[string]catalog.Usage{},
-	}
+	return &quota{limit: catalog.New().Limits(), pending: map[string]catalog.Usage{}}
 }
 
 // reserve returns api.ErrOverloaded if a command adds something of which its tenant already has its fair share. The
-// caller runs release when the command has completed.
+// caller runs release when the command has completed. A restore is exempt: it brings tenants back in another order
+// than that in which they took their shares.
 func (q *quota) reserve(raft *raftlog.Log, cmd *catalog.Command) (release func(), err error) {
 	q.mu.Lock() // until the reservation: a command that completes meanwhile counts twice, and is never missed
 	defer q.mu.Unlock()
 	var tenant string
+	limit := q.limit
 	var by, own, all catalog.Usage
 	var functions int // the tenant's limit
 	var inherited int // names; only counted if they matter
 	if err := raft.ReadStale(func(c *catalog.Catalog) {
 		tenant, by = c.Growth(cmd)
 		own, all = c.Usage(tenant), c.Usage("")
+		if c.LimitsRaised() {
+			limit = c.Limits()
+		}
 		if a := c.Account(tenant); a != nil {
-			functions = min(a.Limits.Functions, catalog.MaxFunctions)
+			functions = min(a.Limits.Functions, c.Limits().Names)
 		}
 		if most := functions * q.namesPerFunction; most > 0 && by.Names > 0 && own.Names+q.pending[tenant].Names >= most {
 			inherited = c.InheritedNames(tenant)
@@ -65,12 +64,12 @@ func (q *quota) reserve(raft *raftlog.Log, cmd *catalog.Command) (release func()
 		adds, own, all, most int
 		what, todo           string
 	}{
-		{by.Names, own.Names, all.Names, q.limit.Names, "function names, with deleted ones, schedules, sources and secrets",
+		{by.Names, own.Names, all.Names, limit.Names, "function names, with deleted ones, schedules, sources and secrets",
 			"deploy under a name that was used before"},
-		{by.Versions, own.Versions, all.Versions, q.limit.Versions, "function versions", remove},
-		{by.Bytes, own.Bytes, all.Bytes, q.limit.Bytes, "bytes for the settings of functions", remove},
+		{by.Versions, own.Versions, all.Versions, limit.Versions, "function versions", remove},
+		{by.Bytes, own.Bytes, all.Bytes, limit.Bytes, "bytes for the settings of functions", remove},
 	} {
-		if part.adds > 0 && fair.Over(int64(part.own), int64(part.all), int64(part.most)) {
+		if part.adds > 0 && !byOperator && fair.Over(int64(part.own), int64(part.all), int64(part.most)) {
 			return nil, fmt.Errorf(
 				"%w: tenant %s has %d of the cluster's %d %s, and only %d are free for all tenants: %s",
 				api.ErrOverloaded, tenant, part.own, part.most, part.what, max(part.most-part.all, 0), part.todo)
@@ -86,20 +85,4 @@ func (q *quota) reserve(raft *raftlog.Log, cmd *catalog.Command) (release func()
 			delete(q.pending, tenant)
 		}
 	}, nil
-}
-
-// capacityRemarks warns when three quarters of a limit of the catalog are in use. From seven eighths on, the largest
-// tenant is rejected.
-func capacityRemarks(used catalog.Usage) (remarks []wire.Remark) {
-	check := func(n, limit int, what, fix string) {
-		if 4*n >= 3*limit {
-			problem := fmt.Sprintf("the catalog is nearly full: it has %d of %d %s", n, limit, what)
-			remarks = append(remarks, wire.Remark{Problem: problem, Fix: fix})
-		}
-	}
-	const remove = "Delete unused functions and published versions, or move tenants to another cluster."
-	check(used.Versions, catalog.MaxVersions, "function versions", remove)
-	check(used.Bytes, catalog.MaxCatalogBytes, "bytes of settings", remove)
-	check(used.Names, catalog.MaxFunctions, "names", "Deleted names still count, so use earlier names again.")
-	return remarks
 }
