@@ -3,6 +3,7 @@ package globald
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
@@ -12,8 +13,15 @@ import (
 // limitRaiser commits catalog.RaiseLimits when the catalog is nearly full. It waits until then, since coordinators of
 // release 0.10.0 cannot read the log afterwards. For the same reason, the commit fails until all of them are upgraded.
 type limitRaiser struct {
-	self *replica
-	next time.Time // of startIfDue; owned by the loop
+	self   *replica
+	limits atomic.Pointer[catalog.Usage] // those before the command; tests lower them
+	next   time.Time                     // of startIfDue; owned by the loop
+}
+
+func newLimitRaiser(self *replica) *limitRaiser {
+	r := &limitRaiser{self: self}
+	r.limits.Store(new(catalog.New().Limits()))
+	return r
 }
 
 // raiseRetryInterval is how often the leader asks the other replicas again while one of them is too old.
@@ -40,7 +48,7 @@ func (r *limitRaiser) beforeRevocation(ctx context.Context) {
 // isDue reports whether the limits are not raised yet, and one of them meets a condition.
 func (r *limitRaiser) isDue(condition func(used, limit int) bool) (due bool) {
 	_ = r.self.raft.ReadStale(func(c *catalog.Catalog) { // catalogChanged logs the error
-		used, limits := c.Usage(""), c.Limits()
+		used, limits := c.Usage(""), r.limits.Load()
 		isNear := condition(used.Names, limits.Names) || condition(used.Versions, limits.Versions) ||
 			condition(used.Bytes, limits.Bytes)
 		due = isNear && !c.LimitsRaised()

@@ -40,7 +40,7 @@ type catalogService struct {
 func newCatalogService(self *replica, artifacts *gc.Collector) *catalogService {
 	return &catalogService{
 		audit: &auditLog{self: self}, former: formerCode{byTenant: map[string][]formerArtifact{}},
-		self: self, artifacts: artifacts, quota: newQuota(), raiser: &limitRaiser{self: self},
+		self: self, artifacts: artifacts, quota: newQuota(), raiser: newLimitRaiser(self),
 		rejections: rate.Sometimes{Interval: time.Minute}, failures: rate.Sometimes{Interval: time.Second},
 	}
 }

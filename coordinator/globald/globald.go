@@ -150,6 +150,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 	}
 	d.inspector = &inspector{
 		self: self, artifacts: deps.Artifacts, repair: sharedModel.repair, announcer: d.announcer,
+		searchTime: defaultSearchTime, lost: map[string]bool{},
 	}
 	d.purger, d.catalog.checkSilent = &purger{self: self}, d.planning.checkSilent
 	d.peers = &peers{

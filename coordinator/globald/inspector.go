@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -29,7 +30,12 @@ type inspector struct {
 	next    time.Time // of the inspection of functions
 	failed  bool      // the last inspection of the shared model
 
-	missing atomic.Pointer[[]string] // functions without code, as the last inspection found them
+	// Owned by the running inspection.
+	searchTime time.Duration
+	since      uint64          // the revision at which the search continues
+	lost       map[string]bool // IDs of functions without code
+
+	missing atomic.Pointer[[]string] // lost, as the last inspection left it
 }
 
 const (
@@ -37,6 +43,9 @@ const (
 	// twentieth of the time.
 	inspectInterval = 15 * time.Second
 	inspectTimeout  = time.Minute
+	// One inspection searches pages of searchPage entries for defaultSearchTime. A new shared model waits that long.
+	searchPage        = 64
+	defaultSearchTime = time.Second
 )
 
 // startIfDue starts an inspection if one is due, or if the shared model is new. Call it on the loop.
@@ -76,36 +85,61 @@ func (in *inspector) startIfDue() {
 	})
 }
 
-// findMissingArtifacts lists functions whose artifacts are lost. If the store does not respond, the last result stays.
+// findMissingArtifacts continues the search for functions whose artifacts are lost, in order of revision. It stops at
+// the end of the catalog, or after searchTime. If the store does not respond, the last result stays.
 func (in *inspector) findMissingArtifacts(ctx context.Context) {
-	type code struct{ id, key string }
-	var all []code
-	if err := in.self.raft.ReadStale(func(c *catalog.Catalog) {
-		for _, f := range c.Functions("") {
-			for i := range f.Versions {
-				v := &f.Versions[i]
-				if v != f.Current() && !slices.Contains(f.Published, v.Version) {
-					continue
-				}
-				for _, digest := range v.Artifacts() {
-					all = append(all, code{v.ID(), objectstore.ArtifactKey(v.Tenant, digest)})
-				}
-			}
+	deadline := time.Now().Add(in.searchTime)
+	for {
+		var more bool
+		var entries []catalog.Entry
+		var revision uint64
+		err := in.self.raft.ReadStale(func(c *catalog.Catalog) { entries, revision, more = c.Changes(in.since, searchPage) })
+		if err == nil {
+			err = in.search(ctx, functionsOf(entries))
 		}
-	}); err != nil {
-		return
-	}
-	ids := []string{}
-	for _, c := range all {
-		if _, err := in.artifacts.Stat(ctx, c.key); errors.Is(err, api.ErrNotFound) {
-			ids = append(ids, c.id)
-		} else if err != nil {
+		if err != nil {
 			in.self.log.Debug("cannot look for the code of functions", "replica", in.self.id, "err", err)
 			return
 		}
+		in.since = revision
+		if !more {
+			in.since = 0
+		}
+		if !more || !time.Now().Before(deadline) {
+			break
+		}
 	}
-	ids = slices.Compact(ids) // they are in order
-	in.missing.Store(&ids)
+	in.missing.Store(new(slices.Sorted(maps.Keys(in.lost))))
+}
+
+// search updates lost for some functions.
+func (in *inspector) search(ctx context.Context, functions []*catalog.FunctionVersions) error {
+	for _, f := range functions {
+		keys := map[string]bool{}
+		for i := range f.Versions {
+			v := &f.Versions[i]
+			if v != f.Current() && !slices.Contains(f.Published, v.Version) {
+				continue
+			}
+			for _, digest := range v.Artifacts() {
+				keys[objectstore.ArtifactKey(v.Tenant, digest)] = true
+			}
+		}
+		id, isLost := f.Tenant+"/"+f.Name, false
+		for key := range keys {
+			_, err := in.artifacts.Stat(ctx, key)
+			if errors.Is(err, api.ErrNotFound) {
+				isLost = true
+			} else if err != nil {
+				return err
+			}
+		}
+		delete(in.lost, id)
+		if isLost {
+			in.lost[id] = true
+		}
+	}
+	return nil
 }
 
 // remarks returns a remark for the health check if functions have no code.

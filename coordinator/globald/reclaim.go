@@ -68,8 +68,9 @@ func (s *catalogService) reclaim(ctx context.Context, q *wire.Query) *wire.Query
 	var earlier []api.Function
 	used, gone := map[string]bool{}, []string{}
 	err := s.self.raft.Read(ctx, func(c *catalog.Catalog) {
-		addArtifacts(c, q.Arg, used)
-		for _, f := range c.Functions(q.Arg) {
+		functions := c.Functions(q.Arg)
+		addArtifacts(functions, used)
+		for _, f := range functions {
 			earlier = append(earlier, f.Earlier...)
 		}
 	})

@@ -1,9 +1,12 @@
 package globald
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -65,11 +68,45 @@ func modelCollector(self *replica, store objectstore.Store, keep time.Duration) 
 	}
 }
 
+// artifactCollector reads the whole catalog once per sweep, and for each batch only what has changed. Both reads fail
+// unless this replica still leads.
 func artifactCollector(self *replica, store objectstore.Store, keep time.Duration) *gc.Collector {
+	var revision uint64 // up to which the sweep has read the catalog
+	all := func(ctx context.Context) (map[string]bool, error) {
+		var functions []*catalog.FunctionVersions
+		err := self.raft.Read(ctx, func(c *catalog.Catalog) { // commands wait for it, so it only collects them
+			functions = slices.Collect(c.EachFunction)
+			revision = c.Revision()
+		})
+		keys := map[string]bool{}
+		addArtifacts(functions, keys)
+		addEarlierArtifacts(functions, keys)
+		return keys, err
+	}
+	changed := func(c *catalog.Catalog, keys map[string]bool) error {
+		for more := true; more; {
+			var entries []catalog.Entry
+			entries, revision, more = c.Changes(revision, maxPageEntries)
+			functions := functionsOf(entries)
+			addArtifacts(functions, keys)
+			addEarlierArtifacts(functions, keys)
+		}
+		return nil
+	}
 	return &gc.Collector{
 		Store: store, Prefix: "t/", Owns: objectstore.IsArtifact, Grace: keep,
-		Referenced: references(self, artifactReferences),
+		Referenced: all, Added: references(self, changed),
 	}
+}
+
+// functionsOf returns the functions among entries, including deleted ones.
+func functionsOf(entries []catalog.Entry) (functions []*catalog.FunctionVersions) {
+	for i := range entries {
+		if entries[i].Function != nil {
+			functions = append(functions, entries[i].Function)
+		}
+	}
+	return functions
 }
 
 // references returns a function that collects keys from the catalog.
@@ -99,19 +136,15 @@ func modelReferences(c *catalog.Catalog, keys map[string]bool) error {
 	return nil
 }
 
-// artifactReferences adds the artifacts and layers of all function versions that the catalog keeps.
-func artifactReferences(c *catalog.Catalog, keys map[string]bool) error {
-	addArtifacts(c, "", keys)
-	addEarlierArtifacts(c, keys)
-	return nil
-}
-
 // maxEarlierCodeBytes limits the code that is kept only for earlier versions, so that it cannot fill the bucket.
 const maxEarlierCodeBytes = 512 << 20
 
 // addEarlierArtifacts adds those of earlier versions as far as they fit, beginning with the newest of each function.
-func addEarlierArtifacts(c *catalog.Catalog, keys map[string]bool) {
-	functions, available := c.Functions(""), int64(maxEarlierCodeBytes)
+func addEarlierArtifacts(functions []*catalog.FunctionVersions, keys map[string]bool) {
+	slices.SortFunc(functions, func(a, b *catalog.FunctionVersions) int { // so that each sweep keeps the same ones
+		return cmp.Or(strings.Compare(a.Tenant, b.Tenant), strings.Compare(a.Name, b.Name))
+	})
+	available := int64(maxEarlierCodeBytes)
 	for age := range catalog.KeepEarlier {
 		for _, f := range functions {
 			if age >= len(f.Earlier) {
@@ -129,9 +162,9 @@ func addEarlierArtifacts(c *catalog.Catalog, keys map[string]bool) {
 	}
 }
 
-// addArtifacts adds those of a tenant, or with "" of all.
-func addArtifacts(c *catalog.Catalog, tenant string, keys map[string]bool) {
-	for _, f := range c.Functions(tenant) {
+// addArtifacts adds the artifacts and layers of the versions that can run.
+func addArtifacts(functions []*catalog.FunctionVersions, keys map[string]bool) {
+	for _, f := range functions {
 		for _, v := range f.WithCandidate() {
 			for _, digest := range v.Artifacts() {
 				keys[objectstore.ArtifactKey(f.Tenant, digest)] = true

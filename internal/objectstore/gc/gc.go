@@ -5,6 +5,7 @@ package gc
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -22,7 +23,10 @@ type Collector struct {
 	Owns   func(key string) bool // selects the keys to collect; nil: all with this prefix
 	// Referenced returns the keys that are in use. If there are none, nothing is deleted.
 	Referenced func(context.Context) (map[string]bool, error)
-	Grace      time.Duration // minimum time without a reference before an object is deleted
+	// Added returns at least the keys that have come into use since the last call of either function. Each batch calls
+	// it, and deletes nothing if it fails. If it is nil, each batch calls Referenced.
+	Added func(context.Context) (map[string]bool, error)
+	Grace time.Duration // minimum time without a reference before an object is deleted
 
 	// Referencing is read-locked while an object is looked up to add a reference, and locked while objects are deleted.
 	Referencing sync.RWMutex
@@ -71,7 +75,7 @@ func (c *Collector) Sweep(ctx context.Context) (kept, deleted int, err error) {
 	}
 	c.idle = idle
 	for batch := range slices.Chunk(garbage, batchSize) {
-		n, err := c.delete(ctx, batch)
+		n, err := c.delete(ctx, batch, referenced)
 		if deleted += n; err != nil {
 			return kept, deleted, err
 		}
@@ -82,16 +86,21 @@ func (c *Collector) Sweep(ctx context.Context) (kept, deleted int, err error) {
 	return kept, deleted, nil
 }
 
-// delete deletes those of the keys that are still unreferenced.
-func (c *Collector) delete(ctx context.Context, keys []string) (n int, err error) {
+// delete deletes those of the keys that are still unreferenced. It adds the new references to referenced.
+func (c *Collector) delete(ctx context.Context, keys []string, referenced map[string]bool) (n int, err error) {
 	c.Referencing.Lock()
 	defer c.Referencing.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
-	referenced, err := c.Referenced(ctx)
+	lookUp := c.Added
+	if lookUp == nil {
+		lookUp = c.Referenced
+	}
+	added, err := lookUp(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("look up used objects: %w", err)
 	}
+	maps.Copy(referenced, added)
 	var all errgroup.Group // in parallel, since the store may be in another region
 	for _, key := range keys {
 		if !referenced[key] {
