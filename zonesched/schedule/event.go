@@ -37,6 +37,8 @@ const (
 	EvRun
 	// EvPurge drops the stored states of Tenant's deleted schedules, and plans a write.
 	EvPurge
+	// EvTenantDefinitions has all schedules that Tenants have in the zone. Those of other tenants stay.
+	EvTenantDefinitions
 )
 
 // Event is an input of Core.Step.
@@ -45,6 +47,7 @@ type Event struct {
 	Definitions []Definition
 	Request     *Request
 	Tenant      string
+	Tenants     []string
 
 	Action *Action
 	Err    error

@@ -42,9 +42,11 @@ const (
 // Core has the schedules of one leader's term.
 type Core struct {
 	entries map[string]*entry
-	orphans map[string]State
-	timers  timerheap.Heap // by key; entries with an action in progress have none
-	out     []Action
+	// byTenant has the same entries, so that one tenant's change does not read those of all.
+	byTenant map[string]map[string]*entry
+	orphans  map[string]State
+	timers   timerheap.Heap // by key; entries with an action in progress have none
+	out      []Action
 
 	started, now    time.Time
 	savedAt, saveAt time.Time // saveAt is zero if no write is planned
@@ -54,6 +56,7 @@ type Core struct {
 // New returns a core without schedules. stored are the states of the last ActSave, by any leader.
 func New(now time.Time, stored map[string]State) *Core {
 	c := &Core{entries: map[string]*entry{}, orphans: maps.Clone(stored), started: now, now: now}
+	c.byTenant = map[string]map[string]*entry{}
 	if len(stored) > 0 {
 		c.saveAt = now.Add(refreshInterval)
 	}
@@ -69,7 +72,9 @@ func (c *Core) Step(now time.Time, ev *Event, out []Action) []Action {
 	}
 	switch {
 	case ev.Kind == EvDefinitions:
-		c.define(ev.Definitions)
+		c.define(slices.Collect(maps.Keys(c.byTenant)), ev.Definitions)
+	case ev.Kind == EvTenantDefinitions:
+		c.define(ev.Tenants, ev.Definitions)
 	case ev.Kind == EvPurge:
 		maps.DeleteFunc(c.orphans, func(key string, _ State) bool { return strings.HasPrefix(key, ev.Tenant+"/") })
 		c.changed(urgentSaveInterval)
@@ -124,8 +129,12 @@ func (c *Core) rewind() {
 	}
 }
 
-func (c *Core) define(all []Definition) {
-	gone := maps.Clone(c.entries)
+// define adds and changes schedules. It deletes all others of the given tenants.
+func (c *Core) define(tenants []string, all []Definition) {
+	gone := map[string]*entry{}
+	for _, tenant := range tenants {
+		maps.Copy(gone, c.byTenant[tenant])
+	}
 	for _, d := range all {
 		key := d.key()
 		delete(gone, key)
@@ -136,6 +145,10 @@ func (c *Core) define(all []Definition) {
 				s.Recent = []Run{*s.Last}
 			}
 			c.entries[key] = e
+			if c.byTenant[d.Tenant] == nil {
+				c.byTenant[d.Tenant] = map[string]*entry{}
+			}
+			c.byTenant[d.Tenant][key] = e
 			delete(c.orphans, key)
 		}
 		if s := &e.state; s.SinceMs != d.SinceMs {
@@ -149,6 +162,11 @@ func (c *Core) define(all []Definition) {
 	for _, key := range slices.Sorted(maps.Keys(gone)) {
 		c.reply(gone[key], fmt.Errorf("%w: the schedule was deleted", api.ErrNotFound))
 		delete(c.entries, key)
+		tenant := gone[key].Tenant
+		delete(c.byTenant[tenant], key)
+		if len(c.byTenant[tenant]) == 0 {
+			delete(c.byTenant, tenant)
+		}
 		c.timers.Remove(key)
 		c.changed(urgentSaveInterval)
 	}
@@ -195,12 +213,10 @@ func (c *Core) Len() int { return len(c.entries) }
 // newest pending run.
 func (c *Core) Statuses(tenant string) map[string]Status {
 	out := map[string]Status{}
-	for _, e := range c.entries {
-		if e.Tenant == tenant {
-			s := e.status(c.now)
-			s.Recent, s.Pending = nil, s.Pending[max(len(s.Pending)-1, 0):]
-			out[e.Name] = s
-		}
+	for _, e := range c.byTenant[tenant] {
+		s := e.status(c.now)
+		s.Recent, s.Pending = nil, s.Pending[max(len(s.Pending)-1, 0):]
+		out[e.Name] = s
 	}
 	return out
 }

@@ -22,10 +22,11 @@ func (s *scheduler) accountsChanged(changed []api.Resource) {
 	}
 }
 
-// activeSchedules returns the zone's schedules, those of blocked tenants as paused. They keep their position, so the
-// time until the tenant is resumed counts like an outage.
-func (e *env) activeSchedules(x *catalogcache.Index) []api.Resource {
-	all := slices.DeleteFunc(x.Resources(api.KindSchedule, ""), func(r api.Resource) bool { return !e.ticksHere(x, &r) })
+// activeSchedules returns a tenant's schedules in this zone, or with "" all. Those of blocked tenants are paused. They
+// keep their position, so the time until the tenant is resumed counts like an outage.
+func (e *env) activeSchedules(x *catalogcache.Index, tenant string) []api.Resource {
+	all := x.Resources(api.KindSchedule, tenant)
+	all = slices.DeleteFunc(all, func(r api.Resource) bool { return !e.ticksHere(x, &r) })
 	for i := range all {
 		if r := &all[i]; x.Account(r.Tenant).Blocked() {
 			r.Schedule = new(*r.Schedule)

@@ -1,35 +1,35 @@
 package zoned
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
 func TestOnlyRelevantChangesRereadSchedulesAndSources(t *testing.T) {
-	account := func(state api.TenantState) api.Resource {
-		return api.Resource{Kind: api.KindAccount, Account: &api.Account{State: state}}
-	}
-	s := &scheduler{restricted: map[string]string{}}
-	for i, c := range []struct {
-		change             api.Resource
+	for _, c := range []struct {
+		kind               api.ResourceKind
+		tenant             string // "schedule" and "source" have one of that kind
 		schedules, sources int
 	}{
-		{api.Resource{Kind: api.KindSchedule}, 1, 0},
-		{api.Resource{Kind: api.KindSource}, 0, 1},
-		{api.Resource{Kind: api.KindSecret}, 0, 1},
-		{api.Resource{Kind: api.KindToken}, 0, 0},
-		{account(api.TenantActive), 0, 1},
-		{account(api.TenantSuspended), 1, 1},
-		{account(api.TenantSuspended), 0, 1},
-		{account(api.TenantActive), 1, 1},
-		{account(api.TenantDeleting), 1, 1},
-		{api.Resource{Kind: api.KindAccount}, 1, 1},
+		{api.KindSchedule, "other", 1, 0}, // its last one was deleted
+		{api.KindSource, "other", 0, 1},
+		{api.KindSecret, "source", 0, 1},
+		{api.KindSecret, "other", 0, 0},
+		{api.KindToken, "source", 0, 0},
+		{api.KindAccount, "schedule", 1, 0},
+		{api.KindAccount, "source", 0, 1},
+		{api.KindAccount, "other", 0, 0},
 	} {
-		s.schedulesChanged, s.sourcesChanged = make(chan struct{}, 1), make(chan struct{}, 1)
-		s.notifyReaders(&c.change)
-		if len(s.schedulesChanged) != c.schedules || len(s.sourcesChanged) != c.sources {
-			t.Errorf("change %d: schedules %d, sources %d", i, len(s.schedulesChanged), len(s.sourcesChanged))
+		tr := newTriggers(nil)
+		tr.has = func(kind api.ResourceKind, tenant string) bool { return string(kind) == tenant }
+		tr.resourceChanged(&api.Resource{Kind: c.kind, Tenant: c.tenant})
+		if len(tr.schedulesChanged) != c.schedules || len(tr.sourcesChanged) != c.sources {
+			t.Errorf("%+v: schedules %d, sources %d", c, len(tr.schedulesChanged), len(tr.sourcesChanged))
+		}
+		if got := tr.takeTenants(); !slices.Equal(got, []string{c.tenant}[:c.schedules]) || len(tr.takeTenants()) > 0 {
+			t.Errorf("%+v: the ticker reads %q", c, got)
 		}
 	}
 }

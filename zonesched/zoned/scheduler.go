@@ -3,6 +3,7 @@ package zoned
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -62,13 +63,10 @@ type scheduler struct {
 	mailbox      *tasks.Mailbox[message]
 	stats        atomic.Pointer[Stats]
 	drained      atomic.Bool // see api.Digest
-	// schedulesChanged is ticker.Deps.Changed, and sourcesChanged is sourced.Deps.Changed.
-	schedulesChanged chan struct{}
-	sourcesChanged   chan struct{}
-	restricted       map[string]string // by tenant; owned by ResourcesChanged
-	rejections       rate.Sometimes    // limits the log messages about old nodes
-	isolation        isolation
-	trial            trialStore
+	triggers     *triggers
+	rejections   rate.Sometimes // limits the log messages about old nodes
+	isolation    isolation
+	trial        trialStore
 	// historyFlushes asks persistHistories to store the histories now, and to reply.
 	historyFlushes chan chan<- error
 
@@ -96,8 +94,6 @@ func newScheduler(e *env, handle func(*message)) (*scheduler, error) {
 	s.settings.pending = map[string]*pendingSetting{}
 	s.secrets.byID = map[string]api.Resource{}
 	s.deny.sentAt, s.rejections.Interval = time.Now(), time.Minute
-	s.schedulesChanged, s.sourcesChanged = make(chan struct{}, 1), make(chan struct{}, 1)
-	s.restricted = map[string]string{}
 	s.trial.changed = make(chan struct{}, 1)
 	s.historyFlushes = make(chan chan<- error)
 	s.stats.Store(&Stats{})
@@ -166,8 +162,13 @@ func (s *scheduler) FunctionsChanged(functions, published []api.Function, delete
 		}
 	}
 	s.post(ev)
-	tasks.Notify(s.sourcesChanged)
-	tasks.Notify(s.schedulesChanged)
+	for i := range functions {
+		s.triggers.tenantChanged(functions[i].Tenant)
+	}
+	for _, id := range deleted {
+		tenant, _, _ := strings.Cut(id, "/")
+		s.triggers.tenantChanged(tenant)
+	}
 }
 
 // inZone resolves the patterns of zones.

@@ -25,7 +25,7 @@ func (d *Daemon) HandleBatches(h BatchHandler) { d.sched.batches = h }
 func newSources(d *Daemon) *sourced.Manager {
 	deps := sourced.Deps{
 		Tasks: d.tasks, Log: d.deps.Log, Brokers: d.deps.Brokers, Catalog: d.Catalog, Zone: sourceZone{d},
-		Changed: d.sched.sourcesChanged, Dir: d.cfg.Dir,
+		Changed: d.sched.triggers.sourcesChanged, Dir: d.cfg.Dir,
 	}
 	if d.deps.Async != nil {
 		deps.Letters = d.deps.Async.Letters

@@ -97,13 +97,12 @@ func (v *Vault) Secret(tenant, name string) (api.Resource, bool) {
 // SetSecret encrypts and stores a value. Without force, it fails if the scheduler can decrypt none of the stored
 // secrets: then other schedulers probably could not decrypt this one.
 func (v *Vault) SetSecret(ctx context.Context, tenant, name, value string, force bool, requestID string) error {
-	keys, stored := v.Keys(), v.Secrets("")
-	readable := func(r api.Resource) bool { return keys.Ring.Has(r.Secret.KeyID) }
+	keys := v.Keys()
 	// Not api.ErrUnavailable: clients would retry, although only an operator can remove the cause.
 	switch {
 	case len(keys.Ring) == 0:
 		return fmt.Errorf("%w: %s", api.ErrInvalid, keys.whyMissing(&v.cfg))
-	case !force && len(stored) > 0 && !slices.ContainsFunc(stored, readable):
+	case !force && v.hasWrongKeys(keys.Ring):
 		return fmt.Errorf("%w: %s. If the old key is lost, set each secret again with --force", api.ErrInvalid,
 			keys.whyMissing(&v.cfg))
 	}
@@ -117,6 +116,17 @@ func (v *Vault) SetSecret(ctx context.Context, tenant, name, value string, force
 	}
 	r := api.Resource{Kind: api.KindSecret, Tenant: tenant, Name: name, Secret: secret}
 	return v.catalog.Deployer().SetResource(ctx, r, requestID)
+}
+
+// hasWrongKeys reports whether there are secrets, and the ring has the key of none.
+func (v *Vault) hasWrongKeys(ring keyring.Ring) (wrong bool) {
+	for r := range v.catalog.EachResource(api.KindSecret, "") {
+		if ring.Has(r.Secret.KeyID) {
+			return false
+		}
+		wrong = true
+	}
+	return wrong
 }
 
 // DeleteSecret removes a secret. It needs no key.

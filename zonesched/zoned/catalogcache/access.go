@@ -26,12 +26,7 @@ func (x *Index) Token(hash [sha256.Size]byte) *api.Resource {
 
 // HasAccess reports whether the catalog has any account, token or issuer.
 func (x *Index) HasAccess() bool {
-	for _, kind := range []api.ResourceKind{api.KindAccount, api.KindToken, api.KindIssuer} {
-		for range x.ofKind(kind).Range {
-			return true
-		}
-	}
-	return false
+	return x.HasResource(api.KindAccount, "") || x.HasResource(api.KindToken, "") || x.HasResource(api.KindIssuer, "")
 }
 
 // indexAccess updates the maps that each request reads, before the resource itself changes. r is valid, or has no

@@ -3,6 +3,8 @@ package catalogcache
 import (
 	"context"
 	"fmt"
+	"maps"
+	"sync"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -22,12 +24,37 @@ const (
 type artifacts struct {
 	deps   *Deps
 	copies *gc.Collector
+
+	mu sync.Mutex
+	// added has the keys that have entered the Index since a sweep last asked. It is nil between sweeps.
+	added map[string]bool
 }
 
-func newArtifacts(deps *Deps, inUse func(context.Context) (map[string]bool, error)) *artifacts {
-	return &artifacts{deps, &gc.Collector{
-		Store: deps.Objects, Prefix: "t/", Owns: objectstore.IsArtifact, Referenced: inUse, Grace: sweepInterval / 2,
+func newArtifacts(deps *Deps, inUse, added func(context.Context) (map[string]bool, error)) *artifacts {
+	return &artifacts{deps: deps, copies: &gc.Collector{
+		Store: deps.Objects, Prefix: "t/", Owns: objectstore.IsArtifact, Referenced: inUse, Added: added,
+		Grace: sweepInterval / 2,
 	}}
+}
+
+// noteUsed must be called when functions have entered the Index, and before they stop being pending.
+func (a *artifacts) noteUsed(functions []api.Function, published map[string]api.Published) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for i := 0; i < len(functions) && a.added != nil; i++ {
+		for key := range artifactsOf(&functions[i], published[functions[i].ID()]) {
+			a.added[key] = true
+		}
+	}
+}
+
+// swapAdded returns added, and replaces it by next.
+func (a *artifacts) swapAdded(next map[string]bool) map[string]bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	added := a.added
+	a.added = next
+	return added
 }
 
 // collect deletes unused copies at an interval, whenever allowed reports true.
@@ -38,6 +65,7 @@ func (a *artifacts) collect(ctx context.Context, allowed func() bool) {
 		}
 		sweepCtx, cancel := context.WithTimeout(ctx, sweepTimeout)
 		defer cancel()
+		defer a.swapAdded(nil)
 		if kept, deleted, err := a.copies.Sweep(sweepCtx); err != nil && ctx.Err() == nil {
 			a.deps.Log.Warn("cannot delete all unused copies of artifacts", "err", err)
 		} else if deleted > 0 {
@@ -46,18 +74,27 @@ func (a *artifacts) collect(ctx context.Context, allowed func() bool) {
 	})
 }
 
-// artifactsInUse returns the keys of the artifacts of all functions, published versions and pending changes. Without a
-// link, the catalog may be out of date: then it fails, and all copies stay.
-func (c *Cache) artifactsInUse(context.Context) (map[string]bool, error) {
+// artifactsInUse returns the keys of the artifacts of all functions, published versions and pending changes.
+func (c *Cache) artifactsInUse(ctx context.Context) (map[string]bool, error) {
+	keys, err := c.artifactsAdded(ctx) // first, since a change reaches the Index before it stops being pending
+	if err != nil {
+		return nil, err
+	}
+	for id, f := range c.EachFunction {
+		for key := range artifactsOf(f, c.Published(id)) {
+			keys[key] = true
+		}
+	}
+	return keys, nil
+}
+
+// artifactsAdded returns the keys of the artifacts of pending changes, and of those that were applied since its last
+// call. Without a link, the catalog may be out of date: then it fails, and all copies stay.
+func (c *Cache) artifactsAdded(context.Context) (map[string]bool, error) {
 	if !c.fresh() {
 		return nil, fmt.Errorf("%w: the coordinator does not reply", api.ErrUnavailable)
 	}
-	keys := c.copier.artifacts() // first, since a change reaches the Index before it stops being pending
-	s := c.snapshot()
-	for f := range allVersions(s.Functions, s.Published) {
-		for _, digest := range f.Artifacts() {
-			keys[objectstore.ArtifactKey(f.Tenant, digest)] = true
-		}
-	}
+	keys := c.copier.artifacts() // first, as above
+	maps.Copy(keys, c.artifacts.swapAdded(map[string]bool{}))
 	return keys, nil
 }

@@ -135,7 +135,7 @@ func New(cfg Config, deps Deps) *Cache {
 	if cfg.Site != "" {
 		c.file.promptBytes = promptAtSite
 	}
-	c.artifacts = newArtifacts(&c.deps, c.artifactsInUse)
+	c.artifacts = newArtifacts(&c.deps, c.artifactsInUse, c.artifactsAdded)
 	c.copier = newCopier(&c.deps, cfg.Zone, func() bool { return !c.isLoaded() || deps.Leads() })
 	return c
 }
@@ -387,8 +387,8 @@ func (c *Cache) pull(ctx context.Context) (more bool, err error) {
 func (c *Cache) startOver(view uint64) {
 	c.since, c.view, c.received = 0, view, true
 	c.diverged.Store(false)
-	for _, f := range c.Functions("") {
-		c.unconfirmed[f.ID()] = true
+	for id := range c.EachFunction {
+		c.unconfirmed[id] = true
 	}
 	for _, p := range c.Pending() {
 		c.unconfirmed[p.Function] = true
@@ -467,11 +467,16 @@ func (c *Cache) detectRestore(latest uint64) {
 
 func (c *Cache) change(functions []api.Function, published map[string]api.Published, deleted []string) {
 	if versions, deleted := c.apply(functions, published, deleted); len(functions)+len(deleted) > 0 {
+		c.file.noteChange()
+		c.artifacts.noteUsed(functions, published)
 		c.deps.Listener.FunctionsChanged(functions, versions, deleted)
 	}
 }
 
 func (c *Cache) changeSettings(all map[string]string, revision uint64) {
-	c.settings.Store(&all)
+	old := c.settings.Swap(&all)
+	if !maps.Equal(*old, all) {
+		c.file.noteChange()
+	}
 	c.deps.Listener.SettingsChanged(all, revision)
 }

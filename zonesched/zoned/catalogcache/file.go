@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -47,8 +48,11 @@ type file struct {
 	log     *slog.Logger
 	content func() snapshot
 	write   func(path string, b []byte) error
-	dirty   chan struct{} // has one entry while the file is out of date
+	dirty   chan struct{} // has one entry while the file may be out of date
 	journal *journal
+	// isCurrent: the content has not changed since the last write. Shares, the shared model and the tenants of other
+	// sites change the revision, but not the file.
+	isCurrent atomic.Bool
 	// bytes is the size of the last write. Below promptBytes, the next one does not wait.
 	bytes, promptBytes int
 }
@@ -100,6 +104,9 @@ func parse(b []byte) (s snapshot, err error) {
 	return s, nil
 }
 
+// noteChange must be called after each change of the content. markDirty then has it written.
+func (f *file) noteChange() { f.isCurrent.Store(false) }
+
 func (f *file) markDirty() { tasks.Notify(f.dirty) }
 
 // keepSaved writes the file while it is out of date, and for the last time when ctx is done.
@@ -128,11 +135,19 @@ func (f *file) delayAfter(took time.Duration) time.Duration {
 	return min(saveBackoff*took, maxSaveDelay)
 }
 
+// save writes the file, unless it is current.
 func (f *file) save() error {
-	b, err := json.Marshal(f.content())
-	if err != nil {
-		return err
+	wasCurrent := f.isCurrent.Swap(true) // first, so that a change during the write is not lost
+	if wasCurrent {
+		return nil
 	}
-	f.bytes = len(b)
-	return f.write(f.path, b)
+	b, err := json.Marshal(f.content())
+	if err == nil {
+		f.bytes = len(b)
+		err = f.write(f.path, b)
+	}
+	if err != nil {
+		f.noteChange()
+	}
+	return err
 }

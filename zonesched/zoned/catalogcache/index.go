@@ -3,7 +3,6 @@ package catalogcache
 import (
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,14 +13,16 @@ import (
 
 // Index is the catalog's content. Reads take no lock, since each call needs some. IDs are "tenant/name".
 type Index struct {
-	functions sync.Map                         // ID -> *api.Function, which is never modified
-	published sync.Map                         // ID -> *api.Published, likewise
-	resources [len(resourceKinds) + 1]sync.Map // key -> *api.Resource; see ofKind
-	rollouts  sync.Map                         // ID -> *api.Rollout, of published
-	accounts  sync.Map                         // tenant -> *api.Account
-	tokens    sync.Map                         // hash -> *api.Resource
-	issuers   sync.Map                         // issuerKey -> []*api.Resource, sorted by name
+	functions sync.Map // ID -> *api.Function, which is never modified
+	published sync.Map // ID -> *api.Published, likewise
+	resources sync.Map // key -> *api.Resource
+	rollouts  sync.Map // ID -> *api.Rollout, of published
+	accounts  sync.Map // tenant -> *api.Account
+	tokens    sync.Map // hash -> *api.Resource
+	issuers   sync.Map // issuerKey -> []*api.Resource, sorted by name
 	settings  atomic.Pointer[map[string]string]
+
+	functionIDs, resourceKeys sortedKeys
 }
 
 // Function returns the current version of a function.
@@ -35,15 +36,16 @@ func (x *Index) Function(id string) (api.Function, bool) {
 
 // Functions returns a tenant's functions, or with "" all, sorted by ID.
 func (x *Index) Functions(tenant string) []api.Function {
-	byID := map[string]*api.Function{}
-	for id, f := range x.EachFunction {
-		if tenant == "" || f.Tenant == tenant {
-			byID[id] = f
-		}
+	prefix := ""
+	if tenant != "" {
+		prefix = tenant + "/"
 	}
-	out := make([]api.Function, 0, len(byID))
-	for _, id := range slices.Sorted(maps.Keys(byID)) {
-		out = append(out, *byID[id])
+	ids := slices.Collect(x.functionIDs.each(prefix, ""))
+	out := make([]api.Function, 0, len(ids))
+	for _, id := range ids {
+		if f, ok := x.Function(id); ok {
+			out = append(out, f)
+		}
 	}
 	return out
 }
@@ -111,7 +113,9 @@ func (x *Index) apply(functions []api.Function, published map[string]api.Publish
 	for _, f := range functions {
 		p := published[f.ID()]
 		gone = append(gone, x.publish(f.ID(), &p)...)
-		x.functions.Store(f.ID(), &f)
+		id := f.ID()
+		x.functions.Store(id, &f)
+		x.functionIDs.add(id)
 		for _, v := range p.Versions {
 			if !slices.ContainsFunc(p.Aliases, func(a api.Alias) bool { return a.Uses(v.Version) }) {
 				v.MinWarm = 0 // only versions that an alias uses are kept warm
@@ -121,6 +125,7 @@ func (x *Index) apply(functions []api.Function, published map[string]api.Publish
 	}
 	for _, id := range deleted {
 		if _, ok := x.functions.LoadAndDelete(id); ok {
+			x.functionIDs.remove(id)
 			gone = append(gone, x.publish(id, &api.Published{})...)
 		}
 	}

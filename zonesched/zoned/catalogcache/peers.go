@@ -64,12 +64,14 @@ func (x *Index) page(after string, reads int) *wire.CatalogChanges {
 		return x.resourcePage(key, reads)
 	}
 	var ids []string
-	for id, f := range x.functions.Range {
-		if id := id.(string); id > after && catalog.RunsFrom(f.(*api.Function)) <= reads {
+	for id := range x.functionIDs.each("", after) {
+		if f, ok := x.Function(id); ok && catalog.RunsFrom(&f) <= reads {
 			ids = append(ids, id)
 		}
+		if len(ids) > wire.MaxChanges {
+			break
+		}
 	}
-	slices.Sort(ids)
 	ch := &wire.CatalogChanges{
 		More: len(ids) > wire.MaxChanges, Policy: *x.settings.Load(), Published: map[string]api.Published{},
 	}
@@ -98,18 +100,20 @@ func (x *Index) page(after string, reads int) *wire.CatalogChanges {
 // resourcePage returns the resources whose keys come after the given one, as many as fit into maxPageBytes.
 func (x *Index) resourcePage(after string, reads int) *wire.CatalogChanges {
 	const envelopeBytes = 1 << 10
-	rest := x.sorted("", func(key string, r *api.Resource) bool {
-		readable := catalog.ReadableResource(*r, reads)
-		return key > after && !readable.Deleted()
-	})
-	size := envelopeBytes
-	for i := range rest {
-		b, _ := wire.Encode(&rest[i]) // sending the page reports an error
-		if size += len(b); size > maxPageBytes && i > 0 {
-			return &wire.CatalogChanges{Resources: rest[:i], More: true}
+	ch, size := &wire.CatalogChanges{}, envelopeBytes
+	for r := range x.resourcesAfter("", "", after) {
+		if readable := catalog.ReadableResource(*r, reads); readable.Deleted() {
+			continue
 		}
+		b, _ := wire.Encode(r) // sending the page reports an error
+		size += len(b)
+		if size > maxPageBytes && len(ch.Resources) > 0 {
+			ch.More = true
+			break
+		}
+		ch.Resources = append(ch.Resources, *r)
 	}
-	return &wire.CatalogChanges{Resources: rest}
+	return ch
 }
 
 // loadFromPeer loads the catalog from another scheduler of the zone, and reports whether one replied. If there is a

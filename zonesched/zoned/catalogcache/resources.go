@@ -1,26 +1,14 @@
 package catalogcache
 
 import (
-	"cmp"
-	"slices"
-	"sync"
+	"iter"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
-// resourceKinds have a map each, so that listing schedules does not read all tokens. Other kinds share one.
-var resourceKinds = [...]api.ResourceKind{
-	api.KindSchedule, api.KindSecret, api.KindAccount, api.KindToken, api.KindIssuer, api.KindSource, api.KindSite,
-	api.KindRevocation,
-}
-
-func (x *Index) ofKind(kind api.ResourceKind) *sync.Map {
-	return &x.resources[slices.Index(resourceKinds[:], kind)+1]
-}
-
 // Resource returns one resource. Do not modify its value.
 func (x *Index) Resource(kind api.ResourceKind, tenant, name string) (api.Resource, bool) {
-	r, ok := x.ofKind(kind).Load(api.ResourceKey(kind, tenant, name))
+	r, ok := x.resources.Load(api.ResourceKey(kind, tenant, name))
 	if !ok {
 		return api.Resource{}, false
 	}
@@ -28,33 +16,45 @@ func (x *Index) Resource(kind api.ResourceKind, tenant, name string) (api.Resour
 }
 
 // Resources returns the resources of a kind and a tenant, sorted by key. An empty argument means all.
-func (x *Index) Resources(kind api.ResourceKind, tenant string) []api.Resource {
-	return x.sorted(kind, func(_ string, r *api.Resource) bool { return tenant == "" || r.Tenant == tenant })
+func (x *Index) Resources(kind api.ResourceKind, tenant string) (out []api.Resource) {
+	for r := range x.EachResource(kind, tenant) {
+		out = append(out, *r)
+	}
+	return out
 }
 
-// sorted returns the resources of a kind, or with "" of all kinds, that match. They are sorted by key.
-func (x *Index) sorted(kind api.ResourceKind, match func(key string, r *api.Resource) bool) (out []api.Resource) {
-	type keyed struct {
-		key string
-		r   *api.Resource
+// HasResource reports whether Resources would return any.
+func (x *Index) HasResource(kind api.ResourceKind, tenant string) bool {
+	for range x.EachResource(kind, tenant) {
+		return true
 	}
-	var found []keyed
-	for i := range x.resources {
-		if kind != "" && &x.resources[i] != x.ofKind(kind) {
-			continue
-		}
-		for key, v := range x.resources[i].Range {
-			if k := (keyed{key.(string), v.(*api.Resource)}); (kind == "" || k.r.Kind == kind) && match(k.key, k.r) {
-				found = append(found, k)
+	return false
+}
+
+// EachResource is Resources without copies. The caller must not modify them.
+func (x *Index) EachResource(kind api.ResourceKind, tenant string) iter.Seq[*api.Resource] {
+	return x.resourcesAfter(kind, tenant, "")
+}
+
+// resourcesAfter is EachResource for those whose keys come after the given one.
+func (x *Index) resourcesAfter(kind api.ResourceKind, tenant, after string) iter.Seq[*api.Resource] {
+	prefix := ""
+	switch {
+	case kind != "" && tenant != "":
+		prefix = api.ResourceKey(kind, tenant, "")
+	case kind != "":
+		prefix = string(kind) + "/"
+	}
+	return func(yield func(*api.Resource) bool) {
+		for key := range x.resourceKeys.each(prefix, after) {
+			v, _ := x.resources.Load(key)
+			r, exists := v.(*api.Resource)
+			matches := exists && (tenant == "" || r.Tenant == tenant)
+			if matches && !yield(r) {
+				return
 			}
 		}
 	}
-	slices.SortFunc(found, func(a, b keyed) int { return cmp.Compare(a.key, b.key) })
-	out = slices.Grow(out, len(found))
-	for _, k := range found {
-		out = append(out, *k.r)
-	}
-	return out
 }
 
 func (c *Cache) changeResources(changed []api.Resource) {
@@ -64,13 +64,16 @@ func (c *Cache) changeResources(changed []api.Resource) {
 			c.accessSum.Add(&old, -1)
 		}
 		c.accessSum.Add(&r, 1)
-		if r.Deleted() {
-			c.ofKind(r.Kind).Delete(r.Key())
+		if key := r.Key(); r.Deleted() {
+			c.resources.Delete(key)
+			c.resourceKeys.remove(key)
 		} else {
-			c.ofKind(r.Kind).Store(r.Key(), &r)
+			c.resources.Store(key, &r)
+			c.resourceKeys.add(key)
 		}
 	}
 	if len(changed) > 0 {
+		c.file.noteChange()
 		c.deps.Listener.ResourcesChanged(changed)
 	}
 }

@@ -39,6 +39,8 @@ const (
 	loadInterval = 500 * time.Millisecond
 	// runTimeout is how long a manual run may wait for its turn. Its query has a few seconds.
 	runTimeout = 2 * time.Second
+	// maxParsed limits the parsed expressions that are kept.
+	maxParsed = 4096
 )
 
 // Queue has the zone's asynchronous calls.
@@ -57,6 +59,9 @@ type Deps struct {
 	// Schedules returns those of all zones. Changed has a value after they may have changed.
 	Schedules func() []api.Resource
 	Changed   <-chan struct{}
+	// Changes returns the tenants whose schedules may have changed since its last call, and all their schedules. If it is
+	// nil, each change reads Schedules.
+	Changes func() (tenants []string, schedules []api.Resource)
 	// Target returns the version that will run a call, if there is one.
 	Target func(*api.Invocation) (api.Function, bool)
 	// Expect gets each call schedule.Lead before its tick. It may block.
@@ -91,6 +96,7 @@ func New(zone string, deps Deps) *Ticker {
 	return &Ticker{
 		zone: zone, deps: deps, running: make(chan struct{}, 1), requests: make(chan struct{}, maxRequests),
 		warnings: rate.Sometimes{Interval: time.Minute}, manual: make(chan manualRun), purges: make(chan string),
+		parsed: map[[2]string]schedule.Definition{},
 	}
 }
 
@@ -179,7 +185,7 @@ func (t *Ticker) loop(ctx context.Context, core *schedule.Core) (paused bool) {
 		case tenant := <-t.purges:
 			ev = schedule.Event{Kind: schedule.EvPurge, Tenant: tenant}
 		case <-t.deps.Changed:
-			ev = t.definitions()
+			ev = t.changes()
 		case <-timer.C:
 			ev = schedule.Event{Kind: schedule.EvWake}
 		case <-ctx.Done():
@@ -187,28 +193,40 @@ func (t *Ticker) loop(ctx context.Context, core *schedule.Core) (paused bool) {
 	}
 }
 
-// definitions reads the zone's schedules from the catalog. It parses only new expressions.
+// definitions reads all of the zone's schedules from the catalog.
 func (t *Ticker) definitions() schedule.Event {
-	ev, parsed := schedule.Event{Kind: schedule.EvDefinitions}, map[[2]string]schedule.Definition{}
-	for _, r := range t.deps.Schedules() {
+	return schedule.Event{Kind: schedule.EvDefinitions, Definitions: t.parse(t.deps.Schedules())}
+}
+
+// changes reads those of the tenants that have changed something.
+func (t *Ticker) changes() schedule.Event {
+	if t.deps.Changes == nil {
+		return t.definitions()
+	}
+	tenants, schedules := t.deps.Changes()
+	return schedule.Event{Kind: schedule.EvTenantDefinitions, Tenants: tenants, Definitions: t.parse(schedules)}
+}
+
+// parse returns the schedules that belong to the zone. It parses only new expressions.
+func (t *Ticker) parse(schedules []api.Resource) (all []schedule.Definition) {
+	if len(t.parsed) > maxParsed {
+		clear(t.parsed)
+	}
+	for _, r := range schedules {
 		if !api.MatchZone(r.Schedule.Zone, t.zone) {
 			continue
 		}
 		key := [2]string{r.Schedule.Cron, r.Schedule.TimeZone}
 		d, known := t.parsed[key]
 		if !known {
-			d, known = parsed[key]
-		}
-		if !known {
 			d.Expr, d.Invalid = cron.Parse(key[0], key[1])
+			t.parsed[key] = d
 		}
-		parsed[key] = d
 		d.Tenant, d.Name, d.Schedule = r.Tenant, r.Name, *r.Schedule
 		d.Here = t.zone
-		ev.Definitions = append(ev.Definitions, d)
+		all = append(all, d)
 	}
-	t.parsed = parsed
-	return ev
+	return all
 }
 
 func (t *Ticker) execute(ctx context.Context, a *schedule.Action) schedule.Event {

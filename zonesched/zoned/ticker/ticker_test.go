@@ -123,3 +123,29 @@ func TestUnsavedTickOutlivesAPause(t *testing.T) {
 		}
 	})
 }
+
+func TestOneTenantsChangeLeavesTheOthersSchedules(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		of := func(tenant, name string) api.Resource {
+			return api.Resource{Tenant: tenant, Name: name, Schedule: &api.Schedule{Zone: "z", Cron: "@daily"}}
+		}
+		z := &zone{store: memstore.New(1 << 20), calls: map[string]bool{}}
+		z.schedules = []api.Resource{of("t", "old"), of("u", "s"), of("v", "s")}
+		changed := make(chan struct{})
+		ticker, stop := z.lead(t, changed)
+		defer stop()
+		synctest.Wait()
+		ticker.deps.Schedules = nil // it must not read all of them again
+		ticker.deps.Changes = func() ([]string, []api.Resource) {
+			return []string{"t", "v"}, []api.Resource{of("t", "new")}
+		}
+		changed <- struct{}{}
+		synctest.Wait()
+		own, _ := ticker.Statuses("t")
+		other, _ := ticker.Statuses("u")
+		_, hasNew := own["new"]
+		if n, _ := ticker.Stats(); n != 2 || !hasNew || len(other) != 1 {
+			t.Errorf("%d schedules: %v and %v", n, own, other)
+		}
+	})
+}
