@@ -118,12 +118,13 @@ func (z *Zone) accountsChanged(now time.Time, all map[string]*api.Account, out [
 	if len(changed) == 0 {
 		return out
 	}
-	for _, id := range sortedKeys(z.fleet.fns) {
-		if f := z.fleet.fns[id]; changed[f.spec.Tenant] {
-			z.setFunction(id, f.spec)
-		}
+	tenants := sortedKeys(changed)
+	for _, f := range z.fleet.index.members(byTenant, tenants...) {
+		z.setFunction(f.id, f.spec)
 	}
-	z.fleet.measureChains()
+	for _, tenant := range tenants {
+		z.fleet.measureChains(tenant)
+	}
 	z.recount()
 	for _, c := range z.queue.waiting {
 		if changed[c.inv.Tenant] {

@@ -46,7 +46,7 @@ func (z *Zone) Check() error {
 	}
 	return cmp.Or(
 		ck.checkProfiles(), ck.checkFunctions(), ck.checkObjects(), ck.checkTenants(), ck.checkReservations(),
-		ck.checkLimits(),
+		ck.checkLimits(), ck.checkIndex(), ck.checkHoldingsAndSecrets(),
 	)
 }
 

@@ -32,7 +32,6 @@ type Demand struct {
 type demandMeter struct {
 	last       *Demand
 	at         time.Time
-	ids        []string  // the sorted keys of fleet.fns; nil after a change
 	restoredIn api.Epoch // the last term that has loaded the call histories
 }
 
@@ -112,9 +111,6 @@ func (in *Inspector) MeasureDemand(now time.Time, due func(function string) int)
 	if now.Sub(m.at) < min(demandInterval, ledFor) {
 		return m.last
 	}
-	if m.ids == nil {
-		m.ids = sortedKeys(in.fleet.fns)
-	}
 	in.fleet.eachRunning(func(_ *node, f *function, r *running) {
 		switch {
 		case r.prewarm:
@@ -126,8 +122,7 @@ func (in *Inspector) MeasureDemand(now time.Time, due func(function string) int)
 	})
 	m.last = &Demand{WantedNodes: map[string]float64{}, Unplaceable: map[string]float64{}}
 	all, taken, needsOf := in.fleet.demandClasses(), map[*limit]float64{}, map[string]int{}
-	for _, id := range m.ids {
-		f := in.fleet.fns[id]
+	for id, f := range in.fleet.index.active.Scan {
 		in.fleet.sampleDemand(now, f, due(id), taken)
 		f.addDemand(now, all)
 		m.last.addUnplaceable(now, f, needsOf)

@@ -25,6 +25,7 @@ func newDemandBed(t *testing.T, nodes int) *demandBed {
 		b.join(fmt.Sprint("n", i), "a", func(*wire.Heartbeat) {})
 	}
 	b.z.fleet.fns["t/f"].runMs.add(1000)
+	b.z.reindex()
 	return b
 }
 
@@ -89,6 +90,7 @@ func TestDemandOmitsColdStarts(t *testing.T) {
 	b.add("g", func(f *api.Function) { f.DelayOff = true })
 	b.join("n", "a", func(*wire.Heartbeat) {})
 	b.z.fleet.fns["t/g"].runMs.add(1000)
+	b.z.reindex()
 	b.z.fleet.fns["t/g"].coldMs.add(3000)
 	b.send("g", 4)
 	b.wants("a", 0.25)

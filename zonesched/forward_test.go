@@ -63,6 +63,7 @@ func TestEveryZoneGetsGrants(t *testing.T) {
 			b.step(&Event{Kind: EvHeartbeat, Heartbeat: b.report("a", slots, 0)})
 			f := b.z.fleet.fns["t/f"]
 			f.runMs.v, f.runMs.n = 1000, 1 // one call per slot until the next tick
+			b.z.reindex()
 			b.step(&Event{Kind: EvTick})
 			for i := range b.acts {
 				if a := &b.acts[i]; a.Kind == ActGrant {

@@ -3,7 +3,6 @@ package zonesched
 import (
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -120,7 +119,7 @@ func (in *Inspector) FunctionUse(now time.Time, id string) (u api.FunctionUse) {
 func (in *Inspector) Kinds(limit int) []api.NodeKind {
 	var asked api.NodeKind
 	tags, runs := map[string]bool{}, map[string]bool{api.RunsModels: true}
-	for _, f := range in.fleet.fns {
+	for f := range in.fleet.index.oneOfEach(byNeeds) {
 		need := &f.needs
 		asked.MemoryMB = max(asked.MemoryMB, f.leastMB())
 		asked.Labels.Arch, asked.Labels.Accelerator = max(asked.Labels.Arch, need.Arch), max(
@@ -177,15 +176,11 @@ type FunctionLoad struct {
 // newest are left out.
 func (in *Inspector) FunctionLoads(now time.Time, limit int) []FunctionLoad {
 	var out []FunctionLoad
-	byName := func(l FunctionLoad, id string) int { return strings.Compare(l.Function, id) }
-	for id, f := range in.fleet.fns { // sorting all names would stall a large zone's loop with each digest
-		if f.runMs.n == 0 || id != f.name {
-			continue
+	for id, f := range in.fleet.index.measured.Scan {
+		if len(out) >= limit {
+			break
 		}
-		if i, _ := slices.BinarySearchFunc(out, id, byName); i < limit {
-			out = slices.Insert(out, i, FunctionLoad{Function: id, RatePerS: f.rate(now), MeanMs: f.runMs.v})
-			out = out[:min(len(out), limit)]
-		}
+		out = append(out, FunctionLoad{Function: id, RatePerS: f.rate(now), MeanMs: f.runMs.v})
 	}
 	return out
 }

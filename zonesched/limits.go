@@ -75,10 +75,10 @@ func (z *Zone) setLimits(now time.Time, ev *Event, out []Action) []Action {
 	for i := range ev.Functions {
 		name := ev.Functions[i].ID()
 		most, limited := ev.MaxRunning[name]
-		changed = z.fleet.limits.set(name, most, limited, changed)
+		changed = z.fleet.setLimit(name, most, limited, changed)
 	}
 	for _, id := range ev.Deleted {
-		changed = z.fleet.limits.set(id, 0, false, changed)
+		changed = z.fleet.setLimit(id, 0, false, changed)
 	}
 	if len(changed) == 0 {
 		return out
@@ -97,8 +97,9 @@ func (z *Zone) setLimits(now time.Time, ev *Event, out []Action) []Action {
 	return out
 }
 
-// set changes or removes a limit, and appends it to changed if it differs. A removed one has the maximum 0.
-func (ls *limits) set(name string, most int, limited bool, changed []*limit) []*limit {
+// setLimit changes or removes a limit, and appends it to changed if it differs. A removed one has the maximum 0.
+func (fl *fleet) setLimit(name string, most int, limited bool, changed []*limit) []*limit {
+	ls := &fl.limits
 	l := ls.byName[name]
 	switch {
 	case l == nil && !limited, l != nil && limited && l.max == most:
@@ -110,31 +111,32 @@ func (ls *limits) set(name string, most int, limited bool, changed []*limit) []*
 		delete(ls.byName, name)
 	}
 	l.max = most
+	for _, h := range fl.holdingsOf[name] {
+		h.limit = ls.byName[name]
+	}
 	return append(changed, l)
 }
 
-// recount gives all versions their limits, and counts their calls from scratch.
+// recount counts the calls of all limits from scratch, after some have been added or replaced. Other limits than those
+// of present calls count none already.
 func (z *Zone) recount() {
-	for _, l := range z.fleet.limits.byName {
-		l.running, l.queued = 0, 0
-	}
-	for _, a := range z.fleet.accounts {
-		for _, l := range a.levels {
+	counted := map[*limit]bool{nil: true}
+	fromScratch := func(l *limit) *limit {
+		if !counted[l] {
+			counted[l] = true
 			l.running, l.queued = 0, 0
 		}
-	}
-	for key, h := range z.fleet.holdings {
-		h.limit = z.fleet.limits.of(key)
+		return l
 	}
 	for _, n := range z.fleet.nodes {
 		for _, r := range n.running {
-			r.h.limit.count(n, r, 1)
-			z.fleet.accounts.limitOfRun(r).count(n, r, 1)
+			fromScratch(r.h.limit).count(n, r, 1)
+			fromScratch(z.fleet.accounts.limitOfRun(r)).count(n, r, 1)
 		}
 	}
 	for _, c := range z.queue.waiting {
-		c.fn.h.limit.enqueue(1)
-		z.fleet.accounts.limitOf(c).enqueue(1)
+		fromScratch(c.fn.h.limit).enqueue(1)
+		fromScratch(z.fleet.accounts.limitOf(c)).enqueue(1)
 	}
 }
 

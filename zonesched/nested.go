@@ -3,7 +3,6 @@ package zonesched
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -16,16 +15,14 @@ import (
 // chain is the most that the nested calls below one call need at once, if each makes one at a time.
 type chain struct{ memMB, calls int }
 
-// measureChains sets function.below and nestedCalls.versions for all callers. It leaves out calls that close a cycle.
-func (fl *fleet) measureChains() {
-	var callers []*function
-	for _, f := range fl.fns {
+// measureChains sets function.below and nestedCalls.versions for a tenant's callers. It leaves out calls that close a
+// cycle.
+func (fl *fleet) measureChains(tenant string) {
+	for _, f := range fl.chained[tenant] {
 		f.nested.versions = nil
-		if f.below = (chain{}); f.spec != nil && len(f.spec.Calls) > 0 {
-			callers = append(callers, f)
-		}
+		f.below = chain{}
 	}
-	slices.SortFunc(callers, func(a, b *function) int { return strings.Compare(a.id, b.id) })
+	delete(fl.chained, tenant)
 	done := map[*function]bool{} // false while it is being visited
 	var visit func(f *function)
 	visit = func(f *function) {
@@ -45,10 +42,12 @@ func (fl *fleet) measureChains() {
 		}
 		done[f] = true
 	}
-	for _, f := range callers {
+	for _, f := range fl.index.members(byCaller, tenant) {
 		visit(f)
+		fl.chained[tenant] = append(fl.chained[tenant], f)
 		if newest := fl.fns[f.name]; newest != nil {
 			newest.nested.versions = append(newest.nested.versions, f)
+			fl.chained[tenant] = append(fl.chained[tenant], newest)
 		}
 	}
 }

@@ -141,10 +141,8 @@ func (in *Inspector) LogNodes(id string, most int) (names []string) {
 		add(in.fleet.nodes)
 		return names
 	}
-	for key, h := range in.fleet.holdings {
-		if strings.HasPrefix(key, id+"@") {
-			add(h.nodes)
-		}
+	for _, h := range in.fleet.holdingsOf[id] {
+		add(h.nodes)
 	}
 	return names
 }

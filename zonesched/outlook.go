@@ -136,7 +136,7 @@ func (in *Inspector) Histories() (all []StoredHistory, version uint64) {
 }
 
 // restoreHistories adds what an earlier leader has stored.
-func (fc *forecasts) restoreHistories(all []StoredHistory) {
+func (fc *forecasts) restoreHistories(now time.Time, all []StoredHistory) {
 	for i := range all {
 		h := &all[i]
 		f := fc.fleet.fns[h.Function]
@@ -145,6 +145,9 @@ func (fc *forecasts) restoreHistories(all []StoredHistory) {
 		}
 		f.outlook.history.Merge(&h.Minutes)
 		fc.changed(f)
+		if f.outlook.history.ActiveSince(reuse.MinuteOf(now.Add(-demandWarmFor))) {
+			fc.fleet.index.activate(f)
+		}
 		if f.firstCalls.first.n == 0 && h.FirstMs > 0 {
 			f.firstCalls.extraMs = min(h.FirstMs, ms(f.spec.Timeout))
 		}

@@ -136,7 +136,10 @@ func (pe *peers) pinnedZones() []string {
 			}
 		}
 	}
-	for _, f := range pe.fleet.fns {
+	for zone, g := range pe.fleet.index.groups[byZone] {
+		add([]string{zone}, g.calledAt)
+	}
+	for _, f := range pe.fleet.index.active.Scan {
 		add(f.zones(), f.remotes.calledAt)
 	}
 	add(sortedKeys(pe.tenantZones), time.Time{}) // a tenant without functions may call models

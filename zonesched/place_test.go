@@ -718,6 +718,7 @@ func TestZoneChoosesWhatToEvict(t *testing.T) {
 	for name, gapMs := range map[string]float64{"rare": 20_000, "often": 1000, "twice": 1000, "asked": 90_000} {
 		f := b.z.fleet.fns["t/"+name]
 		f.gapMs, f.lastAt, f.runMs.v, f.coldMs = ewma{v: gapMs, n: 1}, b.now, 50, ewma{v: 500, n: 1}
+		b.z.reindex()
 	}
 	hb := b.report("a", 4, 0)
 	hb.MemMB, hb.MemUsedMB = 500, 500

@@ -188,7 +188,7 @@ func BenchmarkForecastMinute(b *testing.B) {
 	z.Step(t0, &Event{Kind: EvFunctions, Functions: functions}, nil)
 	for b.Loop() {
 		b.StopTimer()
-		z.forecasts.restoreHistories(histories)
+		z.forecasts.restoreHistories(t0, histories)
 		z.forecasts.minute = 0
 		b.StartTimer()
 		for range time.Minute / TickInterval {

@@ -220,6 +220,7 @@ func TestWaitsAreBoundedByRunTimes(t *testing.T) {
 	}
 	b.z.fleet.fns["t/short"].runMs.add(100)
 	b.z.fleet.fns["t/long"].runMs.add(2000)
+	b.z.reindex()
 	b.node("a", 1, 0)
 	b.step(&Event{Kind: EvPredictor, Predictor: nearby{}}) // each call is predicted to take a second
 	b.invoke("first", "f")

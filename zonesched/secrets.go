@@ -22,15 +22,20 @@ type SecretState struct {
 
 // secretsChanged handles EvSecrets.
 func (z *Zone) secretsChanged(changed []SecretState) {
+	var ids []string
 	for _, s := range changed {
-		if z.fleet.secrets[s.ID] = s; s.Stamp == 0 {
-			delete(z.fleet.secrets, s.ID)
+		ids = append(ids, s.ID)
+		delete(z.fleet.secrets, s.ID)
+		delete(z.fleet.unreadable, s.ID)
+		if s.Stamp != 0 {
+			z.fleet.secrets[s.ID] = s
+		}
+		if s.Stamp != 0 && s.Problem != "" {
+			z.fleet.unreadable[s.ID] = true
 		}
 	}
-	for _, id := range sortedKeys(z.fleet.fns) {
-		if f := z.fleet.fns[id]; len(f.spec.Secrets) > 0 {
-			z.setFunction(id, f.spec)
-		}
+	for _, f := range z.fleet.index.members(bySecret, ids...) {
+		z.setFunction(f.id, f.spec)
 	}
 }
 
@@ -58,11 +63,4 @@ func (fl *fleet) stampSecrets(spec *api.Function) (secretError string) {
 }
 
 // lacksKey reports whether this scheduler cannot decrypt some secret.
-func (fl *fleet) lacksKey() bool {
-	for _, s := range fl.secrets {
-		if s.Problem != "" {
-			return true
-		}
-	}
-	return false
-}
+func (fl *fleet) lacksKey() bool { return len(fl.unreadable) > 0 }

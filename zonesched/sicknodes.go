@@ -359,8 +359,8 @@ func (f *function) forgetFailures() {
 // acquitNode handles EvAcquit.
 func (fl *fleet) acquitNode(name string) {
 	n := fl.byName[name]
-	for _, id := range sortedKeys(fl.fns) {
-		if f := fl.fns[id]; n != nil && f.model == "" {
+	for _, f := range fl.fns { // the order does not matter
+		if n != nil && f.model == "" {
 			f.acquit(n)
 		}
 	}

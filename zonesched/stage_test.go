@@ -175,6 +175,7 @@ func TestStageStartsWhatTheLoadNeeds(t *testing.T) {
 	f.lastAt = b.now
 	f.gapMs.add(10)
 	f.runMs.add(20)
+	b.z.reindex()
 	if runs := b.stage("d", b.nextVersion(nil), zoneview.StageStarting); len(runs) != 4 {
 		t.Errorf("%d starts for two calls at once, want 4", len(runs))
 	}

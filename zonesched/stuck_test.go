@@ -34,6 +34,7 @@ func TestStuckFunctionLeavesHeadroom(t *testing.T) {
 			f := w.z.fleet.fns["t/f"]
 			if !c.alone {
 				w.z.fleet.fns["t/deadline"].arrival(w.now)
+				w.z.reindex()
 			}
 			if !c.unmeasured {
 				w.call("")
@@ -72,6 +73,7 @@ func TestStuckFunctionLeavesHeadroom(t *testing.T) {
 func TestOneSlowCallIsNotStuck(t *testing.T) {
 	w := newWired(t, 1, 2, func(f *api.Function) { f.DelayOff = true })
 	w.z.fleet.fns["t/deadline"].arrival(w.now)
+	w.z.reindex()
 	w.call("")
 	w.z.fleet.fns["t/f"].newVersion = false // these starts take no time, and are not measured
 	w.begin("slow", "")
@@ -84,6 +86,7 @@ func TestOneSlowCallIsNotStuck(t *testing.T) {
 func TestStuckFunctionRunsOneCall(t *testing.T) {
 	w := newWired(t, 1, 2, func(f *api.Function) { f.DelayOff = true })
 	w.z.fleet.fns["t/deadline"].arrival(w.now)
+	w.z.reindex()
 	w.call("")
 	w.z.fleet.fns["t/f"].newVersion = false // these starts take no time, and are not measured
 	w.begin("a", "")
@@ -100,6 +103,7 @@ func TestStuckFunctionRunsOneCall(t *testing.T) {
 func TestCallsJoinAStuckServerOnAnAccelerator(t *testing.T) {
 	w := gpuNode(t, true, 4)
 	w.z.fleet.fns["t/other"].arrival(w.now)
+	w.z.reindex()
 	w.begin("a", "")
 	w.begin("b", "")
 	w.tickAfter(1500 * time.Millisecond)

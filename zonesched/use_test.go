@@ -27,6 +27,7 @@ func (b *bed) known() {
 	f := b.z.fleet.fns["t/f"]
 	for range measuredCalls {
 		f.runMs.add(10)
+		b.z.reindex()
 	}
 }
 

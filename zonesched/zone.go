@@ -178,7 +178,7 @@ func (z *Zone) Step(now time.Time, ev *Event, out []Action) []Action {
 	case EvExpect:
 		z.forecasts.expect(now, ev.Call)
 	case EvHistories:
-		z.forecasts.restoreHistories(ev.Histories)
+		z.forecasts.restoreHistories(now, ev.Histories)
 		z.demand.restoredIn = z.term.Epoch()
 		z.peers.budget.restore(now, ev.Spending)
 	case EvAcquit:
@@ -204,6 +204,7 @@ func (z *Zone) tick(now time.Time, out []Action) []Action {
 	out = z.expire(now, out)
 	z.served.expire(now)
 	z.fleet.reviewEjections(now)
+	z.findDormant(now)
 	if !z.term.Leads() {
 		return out
 	}
