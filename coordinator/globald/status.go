@@ -69,6 +69,8 @@ func (d *Daemon) onStatus(m *messaging.Msg) {
 	case !ok:
 	case q.Kind == "versions", q.Kind == "history":
 		d.self.tasks.Go(func() { d.self.conn.Send(replyTo, d.catalog.versions(q)) })
+	case q.Kind == "versions-batch":
+		d.self.tasks.Go(func() { d.self.conn.Send(replyTo, d.catalog.versionsBatch(q)) })
 	case q.Kind == "function-zones":
 		d.self.spawn(requestTimeout, func(ctx context.Context) { d.self.conn.Send(replyTo, d.functionZones(ctx, q)) })
 	case q.Kind == "audit":
