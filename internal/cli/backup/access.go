@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
@@ -90,25 +87,16 @@ func (s *site) setAccess(ctx context.Context, all savedResources, progress io.Wr
 	}
 	bar := console.NewSteps(progress, "restoring tenants and tokens", len(all))
 	defer bar.Done()
-	keys := slices.Sorted(maps.Keys(all))
-	for _, accounts := range []bool{true, false} {
-		writes, ctx := errgroup.WithContext(ctx)
-		writes.SetLimit(deployConcurrency)
-		for _, key := range keys {
-			if r := all[key]; (r.Kind == api.KindAccount) == accounts {
-				writes.Go(func() error {
-					cmd := catalog.Command{Kind: catalog.SetAccess, Tenant: r.Tenant, Resource: &r}
-					if _, err := s.change(ctx, cmd); err != nil {
-						return fmt.Errorf("%s: %w", describe(&r), err)
-					}
-					bar.Add(1)
-					return nil
-				})
-			}
+	set := func(r api.Resource) error {
+		if _, err := s.change(ctx, catalog.Command{Kind: catalog.SetAccess, Tenant: r.Tenant, Resource: &r}); err != nil {
+			return fmt.Errorf("%s: %w", describe(&r), err)
 		}
-		if err := writes.Wait(); err != nil {
-			return err
-		}
+		bar.Add(1)
+		return nil
 	}
-	return nil
+	accounts := all.sorted(func(r api.Resource) bool { return r.Kind == api.KindAccount })
+	if err := forEach(ctx, accounts, set); err != nil {
+		return err
+	}
+	return forEach(ctx, all.sorted(func(r api.Resource) bool { return r.Kind != api.KindAccount }), set)
 }

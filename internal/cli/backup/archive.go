@@ -3,6 +3,7 @@ package backup
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,7 +14,10 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
@@ -29,8 +33,6 @@ const (
 	dirPrefix      = "rubato-cluster/"
 	indexName      = "index.json"
 	checksumName   = "index.sha256"
-	// maxIndex limits the index, which is read into memory.
-	maxIndex = 4 << 30
 )
 
 // Kinds of entries.
@@ -64,14 +66,18 @@ type index struct {
 
 // archive writes a backup.
 type archive struct {
-	tar   *tar.Writer
-	index index
-	n     int
+	transit *semaphore.Weighted // see maxTransitBytes
+	mu      sync.Mutex          // guards the rest while objects are added
+	tar     *tar.Writer
+	index   index
+	n       int
 }
 
 func newArchive(w io.Writer) *archive {
 	now := time.Now().UTC().Truncate(time.Second)
-	return &archive{tar: tar.NewWriter(w), index: index{Version: 1, Created: now}}
+	return &archive{
+		transit: semaphore.NewWeighted(maxTransitBytes), tar: tar.NewWriter(w), index: index{Version: 1, Created: now},
+	}
 }
 
 func (a *archive) add(e entry, content []byte) error {
@@ -128,8 +134,14 @@ func (a *archive) addDir(dir string) error {
 // objectAttempts limits the attempts to read an object that keeps changing.
 const objectAttempts = 3
 
-// addObject adds an object of a store. One that was deleted since it was listed is left out.
+// addObject adds an object of a store. One that was deleted since it was listed is left out. e.Bytes is its size in
+// that list. It may be called concurrently.
 func (a *archive) addObject(ctx context.Context, from objectstore.Store, e entry, bar *console.Bar) (err error) {
+	share := min(e.Bytes, maxTransitBytes)
+	if err := a.transit.Acquire(ctx, share); err != nil {
+		return err
+	}
+	defer a.transit.Release(share)
 	for range objectAttempts {
 		var r io.ReadCloser
 		var info objectstore.Info
@@ -138,24 +150,35 @@ func (a *archive) addObject(ctx context.Context, from objectstore.Store, e entry
 		} else if err != nil {
 			return err
 		}
-		a.n++
-		e.Name, e.Bytes, e.Digest = "objects/"+strconv.Itoa(a.n), info.Bytes, info.Digest
-		if err = a.tar.WriteHeader(a.header(e.Name, info.Bytes)); err != nil {
-			return errors.Join(err, r.Close())
-		}
-		n, rerr := io.Copy(a.tar, io.TeeReader(r, bar))
-		if err = errors.Join(rerr, r.Close()); err == nil && n == info.Bytes {
-			a.index.Entries = append(a.index.Entries, e)
-			return nil
-		}
-		if ctx.Err() != nil {
+		e.Bytes, e.Digest = info.Bytes, info.Digest
+		err = errors.Join(a.copyObject(e, io.TeeReader(r, bar)), r.Close())
+		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
-		}
-		if _, perr := io.CopyN(a.tar, zeros{}, info.Bytes-n); perr != nil {
-			return perr
 		}
 	}
 	return fmt.Errorf("object %s: %w", e.Key, err)
+}
+
+// copyObject reads the beginning of an object before it takes the lock, so that the round trips of small ones overlap.
+func (a *archive) copyObject(e entry, r io.Reader) error {
+	head, err := io.ReadAll(io.LimitReader(r, maxTransitBytes))
+	if err != nil {
+		return err
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.n++
+	e.Name = "objects/" + strconv.Itoa(a.n)
+	if err := a.tar.WriteHeader(a.header(e.Name, e.Bytes)); err != nil {
+		return err
+	}
+	n, err := io.Copy(a.tar, io.MultiReader(bytes.NewReader(head), r))
+	if err == nil && n == e.Bytes {
+		a.index.Entries = append(a.index.Entries, e)
+		return nil
+	}
+	_, padErr := io.CopyN(a.tar, zeros{}, e.Bytes-n)
+	return cmp.Or(err, padErr, io.ErrUnexpectedEOF)
 }
 
 // zeros pads an object that could not be read to its end.
@@ -195,6 +218,7 @@ func checkArchive(ctx context.Context, f *os.File, progress io.Writer) (*index, 
 	}
 	found := map[string]content{}
 	var text, sum bytes.Buffer
+	buffer := make([]byte, 32<<10)
 	in := tar.NewReader(io.TeeReader(f, bar))
 	for ctx.Err() == nil {
 		h, err := in.Next()
@@ -207,12 +231,13 @@ func checkArchive(ctx context.Context, f *os.File, progress io.Writer) (*index, 
 		hash := sha256.New()
 		to := io.Writer(hash)
 		switch {
-		case h.Name == indexName && h.Size <= maxIndex:
+		case h.Name == indexName && h.Size <= st.Size(): // a damaged header can claim any size
+			text.Grow(int(h.Size))
 			to = io.MultiWriter(hash, &text)
 		case h.Name == checksumName && h.Size == 2*sha256.Size:
 			to = &sum
 		}
-		if _, err := io.Copy(to, in); err != nil {
+		if _, err := io.CopyBuffer(to, in, buffer); err != nil {
 			return nil, fmt.Errorf("%w: %w", errIncomplete, err)
 		}
 		found[h.Name] = content{h.Size, hex.EncodeToString(hash.Sum(nil))}

@@ -150,16 +150,16 @@ func (all sites) save(ctx context.Context, to *archive, o *Options) (*Summary, e
 		}
 		for _, i := range found {
 			if !gone[objectstore.TenantOf(i.Key)] {
-				objects, bytes = append(objects, entry{Kind: kindObject, Site: s.name, Key: i.Key}), bytes+i.Bytes
+				objects = append(objects, entry{Kind: kindObject, Site: s.name, Key: i.Key, Bytes: i.Bytes})
+				bytes += i.Bytes
 			}
 		}
 	}
 	bar := console.NewTransfer(o.Progress, "saving", bytes)
 	defer bar.Done()
-	for _, e := range objects {
-		if err := to.addObject(ctx, all.at(e.Site).objects, e, bar); err != nil {
-			return nil, err
-		}
+	err = forEach(ctx, objects, func(e entry) error { return to.addObject(ctx, all.at(e.Site).objects, e, bar) })
+	if err != nil {
+		return nil, err
 	}
 	if err := all.hub().saveModel(ctx, to, bar); err != nil {
 		return nil, err

@@ -47,6 +47,9 @@ func request[T any](ctx context.Context, s *site, subject string, msg any) (*T, 
 	return nil, fmt.Errorf("%w: the coordinators have no leader", api.ErrUnavailable)
 }
 
+// reportInterval is how often a long read of the catalog reports its progress.
+const reportInterval = 10 * time.Second
+
 // query asks the coordinators for their status, or for something that their status does not have.
 func query[T any](ctx context.Context, s *site, kind, arg string) (v T, err error) {
 	r, err := request[wire.QueryReply](ctx, s, wire.SubjectStatus, &wire.Query{Kind: kind, Arg: arg, TakesZip: true})
@@ -70,10 +73,12 @@ type savedFunction struct {
 
 func (f *savedFunction) id() string { return f.Versions[0].ID() }
 
+func (f *savedFunction) newest() uint64 { return f.Versions[len(f.Versions)-1].Version }
+
 // savedCatalog is what a backup has of the coordinators' state. Zones, how they share work, and the models of
 // attached servers are discovered again. So a new cluster that has found models still counts as empty.
 type savedCatalog struct {
-	Functions []savedFunction   `json:"functions"`
+	Functions []savedFunction   `json:"functions"` // in order of ID
 	Policy    map[string]string `json:"policy"`
 	Resources savedResources    `json:"resources,omitempty"`
 	// revisions are those of Resources in the cluster that they were read from.
@@ -92,6 +97,8 @@ func countSettings(policy map[string]string) int {
 func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
 	out := &savedCatalog{Functions: []savedFunction{}, Policy: map[string]string{}, Resources: savedResources{}}
 	out.revisions = map[string]uint64{}
+	byID := map[string]savedFunction{} // a function that changes meanwhile is on a later page again
+	reported := time.Now()
 	for since, more := uint64(0), true; more; {
 		ch, err := request[wire.CatalogChanges](ctx, s, wire.SubjectCatalog,
 			&wire.CatalogPull{Since: since, Reads: catalog.LogVersion})
@@ -101,25 +108,12 @@ func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
 		if err != nil {
 			return nil, err
 		}
-		for i := range ch.Functions {
-			f := &ch.Functions[i]
-			if f.IsModel() {
-				continue
-			}
-			var saved savedFunction
-			if saved.Versions, err = query[[]api.Function](ctx, s, "versions", f.ID()); err != nil {
-				return nil, err
-			}
-			if len(saved.Versions) == 0 { // deleted meanwhile
-				continue
-			}
-			published := ch.Published[f.ID()]
-			saved.Aliases, saved.Controls = published.Aliases, published.Controls
-			saved.Controls.Restarts = 0 // only running sandboxes depend on it
-			for j := range published.Versions {
-				saved.Published = append(saved.Published, published.Versions[j].Version)
-			}
-			out.Functions = append(out.Functions, saved)
+		if err := s.applyFunctions(ctx, ch, byID); err != nil {
+			return nil, err
+		}
+		if time.Since(reported) > reportInterval {
+			fmt.Fprintf(s.progress, "reading the catalog: %d functions so far\n", len(byID))
+			reported = time.Now()
 		}
 		out.Resources.apply(ch.Resources)
 		for i := range ch.Resources {
@@ -128,8 +122,39 @@ func (s *site) functions(ctx context.Context) (*savedCatalog, error) {
 		maps.Copy(out.Policy, ch.Policy)
 		since, more = ch.Rev, ch.More
 	}
-	slices.SortFunc(out.Functions, func(a, b savedFunction) int { return strings.Compare(a.id(), b.id()) })
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		out.Functions = append(out.Functions, byID[id])
+	}
 	return out, nil
+}
+
+// applyFunctions updates byID with the functions of a page.
+func (s *site) applyFunctions(ctx context.Context, page *wire.CatalogChanges, byID map[string]savedFunction) error {
+	for _, id := range page.Deleted {
+		delete(byID, id)
+	}
+	var ids []string
+	for i := range page.Functions {
+		ids = append(ids, page.Functions[i].ID())
+	}
+	for len(ids) > 0 {
+		reply, err := query[struct{ Batch []savedFunction }](ctx, s, "versions-batch", strings.Join(ids, " "))
+		if err == nil && len(reply.Batch) == 0 { // a leader of 0.10.0 replies with its status
+			reply.Batch, err = s.versionsSingly(ctx, ids, page.Published)
+		}
+		if err != nil {
+			return err
+		}
+		for i, f := range reply.Batch {
+			f.Controls.Restarts = 0 // only running sandboxes depend on it
+			byID[ids[i]] = f
+			if len(f.Versions) == 0 || f.Versions[0].IsModel() { // without versions, it was deleted meanwhile
+				delete(byID, ids[i])
+			}
+		}
+		ids = ids[len(reply.Batch):]
+	}
+	return nil
 }
 
 // pool returns the shared model in use. Its version is 0 if there is none.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -76,15 +77,10 @@ func (all sites) warnOfUndone(ctx context.Context, saved, hub *savedCatalog) str
 
 // missingIn names the functions, secrets, schedules and sources that none of the catalogs has in this state.
 func missingIn(functions []api.Function, resources savedResources, catalogs ...*savedCatalog) (lost []string) {
-	newest := map[string]uint64{}
-	for _, c := range catalogs {
-		for i := range c.Functions {
-			f := &c.Functions[i]
-			newest[f.id()] = max(newest[f.id()], f.Versions[len(f.Versions)-1].Version)
-		}
-	}
 	for i := range functions {
-		if f := &functions[i]; f.Version > newest[f.ID()] && !f.IsModel() { // models are discovered again
+		f := &functions[i]
+		has := func(c *savedCatalog) bool { return c.newest(f.ID()) >= f.Version }
+		if !f.IsModel() && !slices.ContainsFunc(catalogs, has) { // models are discovered again
 			lost = append(lost, fmt.Sprintf("function %s, version %d", f.ID(), f.Version))
 		}
 	}
@@ -96,6 +92,15 @@ func missingIn(functions []api.Function, resources savedResources, catalogs ...*
 		}
 	}
 	return lost
+}
+
+// newest returns the number of a function's newest version, or 0.
+func (c *savedCatalog) newest(id string) uint64 {
+	i, found := sort.Find(len(c.Functions), func(i int) int { return strings.Compare(id, c.Functions[i].id()) })
+	if !found {
+		return 0
+	}
+	return c.Functions[i].newest()
 }
 
 // sameResource compares secrets by their modification time, since the relay encrypts them again for each joined site.

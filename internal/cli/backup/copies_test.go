@@ -18,7 +18,7 @@ func TestRestoreNamesWhatOnlyASiteHas(t *testing.T) {
 		return all
 	}
 	saved := &savedCatalog{Resources: schedules("@daily"), Functions: []savedFunction{
-		{Versions: []api.Function{version("same", 1), version("same", 2)}}, {Versions: []api.Function{version("newer", 1)}},
+		{Versions: []api.Function{version("newer", 1)}}, {Versions: []api.Function{version("same", 1), version("same", 2)}},
 	}}
 	hub := &savedCatalog{Functions: []savedFunction{{Versions: []api.Function{version("at-hub", 1)}}}}
 	site := []api.Function{version("at-hub", 1), version("new", 1), version("newer", 2), version("same", 2)}

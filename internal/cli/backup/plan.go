@@ -19,7 +19,7 @@ type restorePlan struct {
 	objects   map[*entry]bool // those that the cluster lacks
 	bytes     int64
 	functions []savedFunction
-	replaced  map[string]bool // functions that exist with other code or settings
+	replaced  map[string]uint64 // the newest versions of functions that exist with other code or settings
 	resources savedResources
 	access    accessPlan
 	policy    map[string]string
@@ -81,7 +81,7 @@ func (all sites) compare(ctx context.Context, ix *index, without []string) (*res
 	}
 	ix.drop(access.gone)
 	plan := &restorePlan{
-		objects: map[*entry]bool{}, replaced: map[string]bool{}, policy: map[string]string{}, skipped: without,
+		objects: map[*entry]bool{}, replaced: map[string]uint64{}, policy: map[string]string{}, skipped: without,
 		access: *access, same: access.same,
 		undone: all.warnOfUndone(ctx, &savedCatalog{Functions: ix.Functions, Resources: ix.Resources}, now),
 	}
@@ -150,7 +150,7 @@ func (r *restorePlan) compareFunctions(ctx context.Context, hub *site, ix *index
 		}
 		r.functions = append(r.functions, *f)
 		if old != nil {
-			r.replaced[f.id()] = true
+			r.replaced[f.id()] = old.newest()
 			r.others = append(r.others, "function "+f.id())
 		}
 	}

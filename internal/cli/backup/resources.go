@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/base/console"
 )
 
 // savedResources are schedules, sources, encrypted secrets, accounts, tokens and issuers, by key.
@@ -40,6 +41,16 @@ func (s savedResources) count(kind api.ResourceKind) (n int) {
 	return n
 }
 
+// sorted returns the resources that match, in order of key.
+func (s savedResources) sorted(matches func(api.Resource) bool) (list []api.Resource) {
+	for _, key := range slices.Sorted(maps.Keys(s)) {
+		if matches(s[key]) {
+			list = append(list, s[key])
+		}
+	}
+	return list
+}
+
 func (r *restorePlan) compareResources(existing, saved savedResources) {
 	isAccess := func(_ string, r api.Resource) bool { return r.Kind.IsAccess() } // see planAccess
 	r.resources, existing = maps.Clone(saved), maps.Clone(existing)
@@ -59,19 +70,19 @@ func (r *restorePlan) compareResources(existing, saved savedResources) {
 // setResources restores the resources of one kind. Schedules begin now, so that no past tick fires. Sources keep their
 // IDs, and with them their positions at the brokers.
 func (s *site) setResources(ctx context.Context, all savedResources, kind api.ResourceKind) error {
-	for _, key := range slices.Sorted(maps.Keys(all)) {
-		r := all[key]
-		if r.Kind != kind {
-			continue
-		}
+	resources := all.sorted(func(r api.Resource) bool { return r.Kind == kind })
+	bar := console.NewSteps(s.progress, fmt.Sprintf("restoring %ss", kind), len(resources))
+	defer bar.Done()
+	return forEach(ctx, resources, func(r api.Resource) error {
 		if r = r.Clone(); r.Schedule != nil {
 			r.Schedule.SinceMs = time.Now().UnixMilli()
 		}
 		if _, err := s.change(ctx, catalog.Command{Kind: catalog.SetResource, Resource: &r}); err != nil {
 			return fmt.Errorf("%s %s/%s: %w", r.Kind, r.Tenant, r.Name, err)
 		}
-	}
-	return nil
+		bar.Add(1)
+		return nil
+	})
 }
 
 // setControls restores a function's concurrency limit and its policy for asynchronous calls.

@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
@@ -200,7 +203,10 @@ func (all sites) store(
 ) error {
 	bar := console.NewTransfer(progress, "restoring", plan.bytes)
 	defer bar.Done()
-	return ix.each(f, func(e *entry, r io.Reader) error {
+	puts, ctx := errgroup.WithContext(ctx)
+	puts.SetLimit(concurrency)
+	transit := semaphore.NewWeighted(maxTransitBytes)
+	err := ix.each(f, func(e *entry, r io.Reader) error {
 		if !plan.objects[e] {
 			return nil
 		}
@@ -209,38 +215,45 @@ func (all sites) store(
 			to = all.hub().models
 		}
 		s.count(e)
-		_, err := to.Put(ctx, e.Key, io.TeeReader(r, bar))
+		share := min(e.Bytes, maxTransitBytes)
+		if err := transit.Acquire(ctx, share); err != nil {
+			return err
+		}
+		put := func(r io.Reader) error {
+			defer transit.Release(share)
+			_, err := to.Put(ctx, e.Key, io.TeeReader(r, bar))
+			return err
+		}
+		if e.Bytes > maxTransitBytes {
+			return put(r)
+		}
+		content, err := io.ReadAll(r)
+		if err == nil {
+			puts.Go(func() error { return put(bytes.NewReader(content)) })
+		}
 		return err
 	})
+	return cmp.Or(puts.Wait(), err)
 }
-
-// deployConcurrency limits the functions that are deployed at the same time.
-const deployConcurrency = 16
 
 func (s *site) deployAll(ctx context.Context, plan *restorePlan, progress io.Writer) error {
 	bar := console.NewSteps(progress, "deploying", len(plan.functions))
 	defer bar.Done()
-	deploys, ctx := errgroup.WithContext(ctx)
-	deploys.SetLimit(deployConcurrency)
-	for i := range plan.functions {
-		f := &plan.functions[i]
-		deploys.Go(func() error {
-			if err := s.deploy(ctx, f, plan.replaced[f.id()]); err != nil {
-				return fmt.Errorf("function %s: %w", f.id(), err)
-			}
-			bar.Add(1)
-			return nil
-		})
-	}
-	return deploys.Wait()
+	return forEach(ctx, plan.functions, func(f savedFunction) error {
+		if err := s.deploy(ctx, &f, plan.replaced[f.id()]); err != nil {
+			return fmt.Errorf("function %s: %w", f.id(), err)
+		}
+		bar.Add(1)
+		return nil
+	})
 }
 
 // deploy restores the versions of a function. They keep their numbers, because callers name published versions by
-// them: the next version is deployed until it has its number. If the function had higher numbers here, they get new
-// ones, so that no number means two programs.
-func (s *site) deploy(ctx context.Context, f *savedFunction, replace bool) error {
+// them. If the function had higher numbers here, they get new ones, so that no number means two programs. last is the
+// newest version of the function that it replaces, or 0.
+func (s *site) deploy(ctx context.Context, f *savedFunction, last uint64) error {
 	tenant, name := f.Versions[0].Tenant, f.Versions[0].Name
-	if replace {
+	if last > 0 {
 		if _, err := s.change(ctx, catalog.Command{Kind: catalog.DeleteFunction, Tenant: tenant, Name: name}); err != nil {
 			return err
 		}
@@ -259,15 +272,12 @@ func (s *site) deploy(ctx context.Context, f *savedFunction, replace bool) error
 			put.Controls = &controls
 		}
 		want := v.Version
-		for v.Version = 0; number[want] == 0; {
-			got, err := s.change(ctx, put)
-			if err != nil {
-				return err
-			}
-			if got >= want {
-				number[want] = got
-			}
+		v.Version = 0
+		got, err := s.putVersion(ctx, put, last, want)
+		if err != nil {
+			return err
 		}
+		number[want], last = got, got
 		if slices.Contains(f.Published, want) {
 			if _, err := s.change(ctx, catalog.Command{
 				Kind: catalog.PublishVersion, Tenant: tenant, Name: name, Target: number[want],

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -41,9 +39,12 @@ func (o *Options) addRevocations(ix *index) (revokedSites []string, _ error) {
 		r := api.Resource{Kind: api.KindRevocation, Name: recorded[i].ID(), Revocation: &recorded[i]}
 		ix.Resources[r.Key()] = r
 	}
+	hasObjects := map[string]bool{}
+	for i := range ix.Entries {
+		hasObjects[ix.Entries[i].Site] = true
+	}
 	for _, name := range c.Plan.Revoked { // it also has the names of zones
-		hasObjects := slices.ContainsFunc(ix.Entries, func(e entry) bool { return e.Site == name })
-		if hasObjects && c.Plan.Sites[name] == nil {
+		if hasObjects[name] && c.Plan.Sites[name] == nil {
 			revokedSites = append(revokedSites, name)
 		}
 	}
@@ -53,11 +54,7 @@ func (o *Options) addRevocations(ix *index) (revokedSites []string, _ error) {
 // setRevocations writes the revocations among all, and waits for the hub's servers.
 func (s *site) setRevocations(ctx context.Context, all savedResources, progress io.Writer) error {
 	var last uint64
-	for _, key := range slices.Sorted(maps.Keys(all)) {
-		r := all[key]
-		if r.Revocation == nil {
-			continue
-		}
+	for _, r := range all.sorted(func(r api.Resource) bool { return r.Revocation != nil }) {
 		reply, err := s.commit(ctx, catalog.Command{Kind: catalog.SetAccess, Resource: &r})
 		if err != nil {
 			return fmt.Errorf("%s: %w", describe(&r), err)

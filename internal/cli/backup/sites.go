@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -22,6 +23,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons"
 	"github.com/rubato-faas/rubato/internal/daemons/allinone"
 	"github.com/rubato-faas/rubato/internal/objectstore"
+	"github.com/rubato-faas/rubato/messaging"
 	"github.com/rubato-faas/rubato/messaging/natsbus"
 )
 
@@ -30,10 +32,13 @@ type site struct {
 	name       string
 	zone       string // that of its first server
 	generation uint64 // setting etcd.generation
-	bus        *natsbus.Bus
+	bus        messaging.Bus
 	objects    objectstore.Store
 	models     objectstore.Store // only at the hub
 	hubKey     keyring.Hub       // signs changes; set by a restore
+	progress   io.Writer
+	// noTargetUntilMs is a Unix time, see putVersion.
+	noTargetUntilMs atomic.Int64
 }
 
 // sites are the hub, and then the edge sites.
@@ -169,7 +174,7 @@ func dial(
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errUnreachable, err)
 	}
-	s := &site{name: name, bus: bus}
+	s := &site{name: name, bus: bus, progress: progress}
 	js, err := jetstream.New(bus.Conn())
 	if err == nil && name != "" {
 		stores.Objects.Bucket += "_" + name
