@@ -36,17 +36,10 @@ func (z *Zone) report(ctx context.Context) any {
 	defer cancel()
 	r := &report.Report{
 		Site: z.cfg.Site, Zone: z.cfg.Zone.Zone, Scheduler: z.cfg.Zone.Name, Embedded: z.cfg.NATS.InProcess != nil,
-		SiteRole: z.cfg.SiteRole, Streams: z.streams(), Secrets: z.secretsReport(), Errors: map[string]string{},
-		Joined: z.cfg.Joined,
+		SiteRole: z.cfg.SiteRole, Streams: z.streams(), Errors: map[string]string{}, Joined: z.cfg.Joined,
 	}
 	r.Leader, _, _ = z.Daemon.Leader()
-	var versions []api.Function
-	for _, f := range z.Daemon.Catalog.Functions("") {
-		published := z.Daemon.Catalog.Published(f.ID())
-		versions = append(versions, report.Callable(&f, published)...)
-		r.AddRollout(time.Now(), f.ID(), published.Rollout)
-	}
-	r.AddUnisolated(versions)
+	r.AddRollouts(time.Now(), z.Daemon.Catalog.EachRollout)
 	r.Pending = z.Daemon.Catalog.Pending()
 	r.Pending = r.Pending[:min(len(r.Pending), report.MaxListed)]
 	for _, e := range z.cfg.Etcd.Endpoints {
@@ -66,7 +59,8 @@ func (z *Zone) report(ctx context.Context) any {
 	var candidates, nodes, coordinators, sources error
 	queries.Go(func() { r.Candidates, candidates = z.elector.Candidates(ctx) })
 	queries.Go(func() { coordinators = z.queryCoordinators(ctx, r) })
-	queries.Go(func() { nodes = z.queryNodes(ctx, r, versions) })
+	queries.Go(func() { nodes = z.queryNodes(ctx, r) })
+	queries.Go(func() { r.Secrets = z.secretsReport() })
 	queries.Go(func() { sources = z.querySources(ctx, r) })
 	queries.Go(func() { r.Capacity = z.queryCapacity(ctx) })
 	queries.Go(func() { r.OwnProblems, _ = z.Daemon.Admin.Problems(ctx, r.Zone) }) // Leader says if there is none
@@ -219,7 +213,8 @@ func (z *Zone) queryStream(ctx context.Context, r *report.Stream) {
 	}
 }
 
-func (z *Zone) queryNodes(ctx context.Context, r *report.Report, versions []api.Function) error {
+// queryNodes adds the nodes, and then the findings about versions. So a large catalog takes no time from any query.
+func (z *Zone) queryNodes(ctx context.Context, r *report.Report) error {
 	nodes, err := z.Daemon.Nodes(ctx)
 	for _, n := range nodes {
 		r.Nodes = append(r.Nodes, report.Node{
@@ -229,6 +224,11 @@ func (z *Zone) queryNodes(ctx context.Context, r *report.Report, versions []api.
 			GVisor: n.GVisor, Failing: n.Failing,
 		})
 	}
+	var versions []*api.Function
+	for id, f := range z.Daemon.Catalog.EachFunction {
+		versions = report.AppendCallable(versions, f, z.Daemon.Catalog.Published(id))
+	}
+	r.AddUnisolated(versions)
 	r.AddS3(versions, nodes)
 	r.AddRestrictions(versions, nodes)
 	return err

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -46,11 +47,13 @@ func TestThreeBrokenSitesOf200StandOut(t *testing.T) {
 
 func TestAForgottenRolloutIsReported(t *testing.T) {
 	gateways, now := healthy(), time.Now()
+	rollouts := map[string]*api.Rollout{}
 	for id, bake := range map[string]time.Duration{"t/forgotten": time.Minute, "t/baking": 24 * time.Hour} {
 		status := api.Rollout{SinceMs: now.Add(-2 * time.Hour).UnixMilli()}
 		status.Plan.BakeMs = bake.Milliseconds()
-		gateways[1].Report.AddRollout(now, id, &api.ZoneRollout{Status: status})
+		rollouts[id] = &status
 	}
+	gateways[1].Report.AddRollouts(now, maps.All(rollouts))
 	if d := diagnose(gateways, nil, now); len(d.Findings) != 1 || d.Findings[0].Where[0] != "function t/forgotten" {
 		t.Errorf("%+v", d.Findings)
 	}

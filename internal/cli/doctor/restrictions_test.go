@@ -18,7 +18,7 @@ func TestRestrictionFindings(t *testing.T) {
 			ClosedRanges: api.PrivateRanges(), Untrusted: true,
 		}
 	}
-	wasm := []api.Function{{Tenant: "t", Name: "w", Version: 2, Runtime: api.RuntimeWasm}}
+	wasm := []*api.Function{{Tenant: "t", Name: "w", Version: 2, Runtime: api.RuntimeWasm}}
 	noWasm := []zoneview.Node{{Restrictions: safe()}}
 	for _, c := range []struct {
 		name   string

@@ -3,7 +3,9 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/coordinator"
 	"github.com/rubato-faas/rubato/coordinator/globald"
+	"github.com/rubato-faas/rubato/internal/base/first"
 	"github.com/rubato-faas/rubato/internal/base/places"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/zoned/catalogcache"
@@ -84,12 +87,24 @@ type VersionList struct {
 // MaxListed limits each list of versions in a report. Further ones are left out.
 const MaxListed = 1000
 
-// Callable returns the newest and the published versions of a function.
-func Callable(newest *api.Function, published api.Published) []api.Function {
-	if published.Has(newest.Version) {
-		return published.Versions
+// AppendCallable appends the newest and the published versions of a function, without copying them.
+func AppendCallable(versions []*api.Function, newest *api.Function, published api.Published) []*api.Function {
+	for i := range published.Versions {
+		versions = append(versions, &published.Versions[i])
 	}
-	return append(slices.Clone(published.Versions), *newest)
+	if published.Has(newest.Version) {
+		return versions
+	}
+	return append(versions, newest)
+}
+
+// firstVersions returns the first MaxListed versions that match, by ID and number, and how many others match.
+func firstVersions(versions []*api.Function, match func(*api.Function) bool) (listed []*api.Function, more int) {
+	matching := slices.DeleteFunc(slices.Clone(versions), func(f *api.Function) bool { return !match(f) })
+	listed, total := first.N(slices.Values(matching), MaxListed, func(a, b *api.Function) int {
+		return cmp.Or(cmp.Compare(a.ID(), b.ID()), cmp.Compare(a.Version, b.Version))
+	})
+	return listed, total - len(listed)
 }
 
 // S3 counts the zone's live nodes that can run a version, and those of them that have a proxy for its S3 store.
@@ -101,12 +116,11 @@ type S3 struct {
 }
 
 // AddS3 adds up to MaxListed versions that have an S3 store.
-func (r *Report) AddS3(versions []api.Function, nodes []zoneview.Node) {
-	for i := range versions {
-		f := &versions[i]
-		if f.S3 == "" || !api.ZoneAllowed(f.Sites, r.Zone) || len(r.S3) == MaxListed {
-			continue
-		}
+func (r *Report) AddS3(versions []*api.Function, nodes []zoneview.Node) {
+	listed, _ := firstVersions(versions, func(f *api.Function) bool {
+		return f.S3 != "" && api.ZoneAllowed(f.Sites, r.Zone)
+	})
+	for _, f := range listed {
 		s, required := S3{Version: fmt.Sprintf("%s:%d", f.ID(), f.Version), Store: f.S3}, f.Requires()
 		for n := range nodes {
 			if nodes[n].Live && nodes[n].Suits(f, &required) {
@@ -121,21 +135,20 @@ func (r *Report) AddS3(versions []api.Function, nodes []zoneview.Node) {
 }
 
 // AddUnisolated adds the versions that run without isolation.
-func (r *Report) AddUnisolated(versions []api.Function) {
-	for i := range versions {
-		f, list := &versions[i], &r.Unisolated
-		unisolated, requested := f.Unisolated(f.Runtime)
-		if requested {
-			list = &r.UnisolatedOnRequest
+func (r *Report) AddUnisolated(versions []*api.Function) {
+	list := func(onRequest bool) VersionList {
+		listed, more := firstVersions(versions, func(f *api.Function) bool {
+			unisolated, requested := f.Unisolated(f.Runtime)
+			return unisolated && requested == onRequest
+		})
+		out := VersionList{More: more}
+		for _, f := range listed {
+			out.Names = append(out.Names, fmt.Sprintf("%s:%d", f.ID(), f.Version))
 		}
-		switch {
-		case !unisolated:
-		case len(list.Names) == MaxListed:
-			list.More++
-		default:
-			list.Names = append(list.Names, fmt.Sprintf("%s:%d", f.ID(), f.Version))
-		}
+		return out
 	}
+	r.Unisolated = list(false)
+	r.UnisolatedOnRequest = list(true)
 }
 
 // Etcd is an etcd server of the configuration.
@@ -227,12 +240,13 @@ type Capacity struct {
 // Place returns where the scheduler is.
 func (r *Report) Place() places.Place { return places.New(r.Site, r.SiteRole, r.Joined) }
 
-// AddRollout lists a function's rollout, which may be nil, if it has stalled.
-func (r *Report) AddRollout(now time.Time, id string, rollout *api.ZoneRollout) {
-	if rollout == nil || len(r.StalledRollouts) == MaxListed {
-		return
+// AddRollouts lists the first MaxListed functions whose rollouts have stalled.
+func (r *Report) AddRollouts(now time.Time, rollouts iter.Seq2[string, *api.Rollout]) {
+	var stalled []string
+	for id, rollout := range rollouts {
+		if rollout.Stalled(now) {
+			stalled = append(stalled, id)
+		}
 	}
-	if rollout.Status.Stalled(now) {
-		r.StalledRollouts = append(r.StalledRollouts, id)
-	}
+	r.StalledRollouts, _ = first.N(slices.Values(stalled), MaxListed, cmp.Compare)
 }

@@ -1,9 +1,12 @@
 package report
 
 import (
+	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -22,19 +25,44 @@ func TestReportListsVersionsWithoutIsolation(t *testing.T) {
 	for newest, want := range map[uint64][]string{4: {"t/f:1", "t/f:4"}, 5: {"t/f:1", "t/f:4", "t/f:5"}} {
 		var r Report
 		f := version(newest, api.Extras{HoldMemory: true})
-		r.AddUnisolated(Callable(&f, published))
+		r.AddUnisolated(AppendCallable(nil, &f, published))
 		if !reflect.DeepEqual(r.Unisolated.Names, want) ||
 			!reflect.DeepEqual(r.UnisolatedOnRequest.Names, []string{"t/f:2"}) {
 			t.Errorf("newest version %d: %+v, on request %+v", newest, r.Unisolated, r.UnisolatedOnRequest)
 		}
 	}
-	var r Report
-	for n := range uint64(MaxListed + 2) {
-		f := version(n+1, api.Extras{})
-		r.AddUnisolated(Callable(&f, api.Published{}))
+}
+
+// The catalog yields functions in any order. A report has the same ones each time.
+func TestReportListsTheFirstVersionsOfALargeCatalog(t *testing.T) {
+	t.Parallel()
+	const total = 5 * MaxListed
+	var versions []*api.Function
+	var want []string
+	rollouts := map[string]*api.Rollout{}
+	for i := range total {
+		f := &api.Function{Tenant: fmt.Sprintf("t-%d", i/10), Name: fmt.Sprint("f", i%10), Runtime: api.RuntimeProcess}
+		f.S3 = "store"
+		versions = append(versions, f)
+		want = append(want, f.ID())
+		rollouts[f.ID()] = &api.Rollout{}
 	}
-	if len(r.Unisolated.Names) != MaxListed || r.Unisolated.More != 2 {
-		t.Errorf("%d names and %d more", len(r.Unisolated.Names), r.Unisolated.More)
+	slices.Sort(want)
+	slices.Reverse(versions)
+	var r Report
+	r.AddUnisolated(versions)
+	r.AddS3(versions, nil)
+	r.AddRestrictions(versions, []zoneview.Node{{Restrictions: &api.Restrictions{Tenants: []string{"other"}}}})
+	r.AddRollouts(time.Now(), maps.All(rollouts))
+	lengths := []int{len(r.Unisolated.Names), len(r.S3), len(r.Restrictions.Forbidden), len(r.StalledRollouts)}
+	if !slices.Equal(lengths, slices.Repeat([]int{MaxListed}, 4)) || r.Unisolated.More != total-MaxListed {
+		t.Fatalf("lists of %v, and %d more", lengths, r.Unisolated.More)
+	}
+	for i, id := range want[:MaxListed] {
+		got := []string{r.Unisolated.Names[i], r.S3[i].Version, r.Restrictions.Forbidden[i].Version, r.StalledRollouts[i]}
+		if !slices.Equal(got, []string{id + ":0", id + ":0", id + ":0", id}) {
+			t.Fatalf("entry %d: %q, want %s", i, got, id)
+		}
 	}
 }
 
@@ -42,7 +70,7 @@ func TestReportCountsS3Proxies(t *testing.T) {
 	private := api.Labels{Runs: []string{api.NetworkOutbound}}
 	store := []wire.S3Store{{Name: "a", Tenants: []string{"t"}}}
 	r := Report{Zone: "edge"}
-	r.AddS3([]api.Function{
+	r.AddS3([]*api.Function{
 		{Tenant: "t", Name: "f", Extras: api.Extras{S3: "a"}}, {Tenant: "u", Name: "f", Extras: api.Extras{S3: "a"}},
 		{Tenant: "t", Name: "pinned", Extras: api.Extras{S3: "a", Sites: []string{"core"}}},
 		{Tenant: "t", Name: "plain"},

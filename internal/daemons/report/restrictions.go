@@ -25,7 +25,7 @@ type Forbidden struct {
 }
 
 // AddRestrictions compares versions with the restrictions of the nodes that run functions. Lost ones count.
-func (r *Report) AddRestrictions(versions []api.Function, nodes []zoneview.Node) {
+func (r *Report) AddRestrictions(versions []*api.Function, nodes []zoneview.Node) {
 	var distinct []*api.Restrictions
 	for i := range nodes {
 		if n := &nodes[i]; n.Server == nil && !slices.ContainsFunc(distinct, n.Restrictions.Equivalent) {
@@ -39,12 +39,11 @@ func (r *Report) AddRestrictions(versions []api.Function, nodes []zoneview.Node)
 	out.Isolates = !slices.ContainsFunc(distinct, func(n *api.Restrictions) bool {
 		return n.Floor() == api.IsolationProcess
 	})
-	for i := 0; i < len(versions) && len(out.Forbidden) < MaxListed; i++ {
-		f := &versions[i]
+	forbidden, _ := firstVersions(versions, func(f *api.Function) bool {
 		allows := func(n *api.Restrictions) bool { return n.Forbids(f) == "" }
-		if f.IsModel() || !api.ZoneAllowed(f.Sites, r.Zone) || slices.ContainsFunc(distinct, allows) {
-			continue
-		}
+		return !f.IsModel() && api.ZoneAllowed(f.Sites, r.Zone) && !slices.ContainsFunc(distinct, allows)
+	})
+	for _, f := range forbidden {
 		out.Forbidden = append(out.Forbidden, Forbidden{
 			Version: fmt.Sprintf("%s:%d", f.ID(), f.Version), Reason: distinct[0].Forbids(f), Zones: len(f.Sites),
 		})
