@@ -68,7 +68,7 @@ func (all *consequences) addTenants(ctx context.Context, hub *globals, c *client
 	var deployed admin.TenantsView
 	sites, err := c.Sites(ctx)
 	if err == nil {
-		err = c.Look(ctx, "tenants?limit=10000", &deployed)
+		deployed, err = lookAtTenants(ctx, c, 0)
 	}
 	if err != nil {
 		return err
@@ -87,6 +87,9 @@ func (all *consequences) addTenants(ctx context.Context, hub *globals, c *client
 	}
 	defer func() { hub.as = "" }()
 	for _, tenant := range tenants {
+		if ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
+		}
 		hub.as = tenant
 		tokens, tokensErr := c.Tokens(ctx, client.TokenFilter{Tenant: hub.as})
 		for _, t := range tokens {

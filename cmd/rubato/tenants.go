@@ -3,19 +3,31 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
-// allTenants is the most that a gateway lists at once.
-const allTenants = 10_000
+// tenantsOfOlderGateways is the highest limit that gateways up to 0.10.0 accept.
+const tenantsOfOlderGateways = 10_000
+
+// lookAtTenants returns up to limit tenants, or with 0 all. An older gateway may omit some, and counts them in More.
+func lookAtTenants(ctx context.Context, c *client.Client, limit int) (v admin.TenantsView, _ error) {
+	err := c.Look(ctx, view("tenants", "", "limit", strconv.Itoa(cmp.Or(limit, math.MaxInt32))), &v)
+	if errors.Is(err, api.ErrInvalid) {
+		err = c.Look(ctx, view("tenants", "", "limit", strconv.Itoa(tenantsOfOlderGateways)), &v)
+	}
+	return v, err
+}
 
 func newTenants(g *globals) *cobra.Command {
 	limit := 50
@@ -32,14 +44,13 @@ requests come first. Columns include:
 			if limit < 0 {
 				return usage("--limit %d: want 0 or more", limit)
 			}
-			most := min(cmp.Or(limit, allTenants), allTenants)
 			return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-				var v admin.TenantsView
-				if err := c.Look(ctx, view("tenants", "", "limit", strconv.Itoa(most)), &v); err != nil {
+				v, err := lookAtTenants(ctx, c, limit)
+				if err != nil {
 					return err
 				}
 				const heading = "TENANT\tFUNCTIONS\tVERSIONS\tRUNNING\tWAITING\tSHARE\tREJECTED\tWHY"
-				err := show(cmd, g.output, v, heading, func(row func(...any)) {
+				err = show(cmd, g.output, v, heading, func(row func(...any)) {
 					for i := range v.Tenants {
 						t := &v.Tenants[i]
 						rejected, why := formatRejections(t.Rejected)

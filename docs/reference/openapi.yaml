@@ -748,6 +748,24 @@ paths:
           in: query
           description: The name of the previous page's last function; with `all`, as TENANT/NAME.
           schema: {type: string}
+        - name: search
+          in: query
+          description: >-
+            Only functions whose TENANT/NAME or model contains this text, in any case. Gateways up to 0.10.0
+            ignore this parameter and the following ones.
+          schema: {type: string}
+        - name: app
+          in: query
+          description: Only the functions of this application, as TENANT/APPLICATION.
+          schema: {type: string}
+        - name: function
+          in: query
+          description: Only these functions, each as TENANT/NAME, or as NAME for any tenant of the list.
+          schema: {type: array, items: {type: string}}
+        - name: sort
+          in: query
+          description: List the latest deployments first. Only the default order, by TENANT/NAME, has further pages.
+          schema: {type: string, enum: [modified]}
       responses:
         '200':
           description: The newest version of each function.
@@ -2279,7 +2297,26 @@ paths:
       summary: List usage and rejections by tenant
       security: [{operatorToken: []}]
       parameters:
-        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - name: limit
+          in: query
+          description: Gateways up to 0.10.0 accept at most 10,000, and ignore the other parameters.
+          schema: {type: integer, minimum: 1, default: 100}
+        - name: offset
+          in: query
+          description: Skip this many tenants. The order follows the load, so it can change between two pages.
+          schema: {type: integer, minimum: 1}
+        - name: search
+          in: query
+          description: Only tenants whose name contains this text, in any case.
+          schema: {type: string}
+        - name: state
+          in: query
+          description: Only tenants in one of these states. A tenant without an account is active.
+          schema: {type: array, items: {type: string, enum: [active, suspended, deleting, deleted]}}
+        - name: accounts
+          in: query
+          description: Add the accounts of the listed tenants.
+          schema: {type: boolean, default: false}
       responses:
         '200':
           description: The tenants.
@@ -5123,7 +5160,11 @@ components:
       required: [tenants, more, missing]
       properties:
         tenants: {type: [array, 'null'], items: {$ref: '#/components/schemas/Tenant'}}
-        more: {type: integer, description: Tenants omitted.}
+        more: {type: integer, description: How many tenants follow the listed ones.}
+        accounts:
+          type: array
+          items: {$ref: '#/components/schemas/Account'}
+          description: Only with `accounts=true`.
         missing:
           type: [array, 'null']
           items: {type: string}

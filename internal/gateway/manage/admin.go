@@ -20,9 +20,6 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
-// maxTenants limits the tenants in a list.
-const maxTenants = 10_000
-
 // maxFullLists limits the lists of nodes with all sandboxes that are built at once. Other requests for one wait.
 const maxFullLists = 2
 
@@ -117,15 +114,6 @@ func (a *adminRoutes) doctor(r *http.Request, _ gateway.Caller) (any, error) {
 
 func (a *adminRoutes) listZones(r *http.Request, _ gateway.Caller) (any, error) {
 	return a.zones.admin.Status(r.Context())
-}
-
-// tenants serves GET /v1/tenants?limit=N: what tenants use in all zones, and what was rejected.
-func (a *adminRoutes) tenants(r *http.Request, _ gateway.Caller) (any, error) {
-	limit, err := httpio.CountParam(r, "limit", 100, maxTenants)
-	if err != nil {
-		return nil, err
-	}
-	return a.zones.admin.Tenants(r.Context(), limit)
 }
 
 // llm serves GET /v1/llm: the model servers of all zones.

@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"maps"
-	"math"
 	"net/http"
-	"slices"
 	"strconv"
 
 	"github.com/rubato-faas/rubato/api"
@@ -42,47 +39,6 @@ type Functions struct {
 	url        func(r *http.Request, name, qualifier, tenant string) string
 	log        *slog.Logger
 	checking   chan struct{} // has a token for each running checkContent
-}
-
-// list serves GET /v1/functions, the list of the tenant's functions. With ?all=1 an operator gets those of
-// all tenants, without their environments. With ?limit and ?after, it is one page.
-func (s *Functions) list(r *http.Request, c gateway.Caller) (any, error) {
-	all := r.URL.Query().Get("all") != ""
-	if all && !c.Operator {
-		return nil, fmt.Errorf("%w: only operators can list the functions of all tenants", gateway.ErrForbidden)
-	}
-	limit, err := httpio.CountParam(r, "limit", math.MaxInt, math.MaxInt)
-	if r.URL.Query().Get("limit") == "0" {
-		limit = math.MaxInt
-	} else if err != nil {
-		return nil, err
-	}
-	after := r.URL.Query().Get("after")
-	if !all {
-		after = c.Tenant + "/" + after
-	}
-	out := []functionView{}
-	modes, _ := s.zones.admin.Modes(r.Context(), s.zones.own) // without a leader, the list has no modes
-	if err := s.finder.Ready(); err != nil {
-		return nil, err
-	}
-	byID := map[string]*api.Function{}
-	for id, f := range s.finder.EachFunction {
-		visible := all || f.Tenant == c.Tenant
-		if visible && id > after {
-			byID[id] = f
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(byID))[:min(limit, len(byID))] {
-		f := byID[id]
-		v := s.viewWithURLs(r, f)
-		v.Mode, v.Env = modes[f.ID()], c.VisibleEnv(f.Env)
-		if all {
-			v.Env = nil
-		}
-		out = append(out, v)
-	}
-	return out, nil
 }
 
 func (s *Functions) get(r *http.Request, c gateway.Caller) (any, error) {

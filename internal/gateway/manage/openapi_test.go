@@ -29,7 +29,7 @@ func TestOpenAPIHasTheTypes(t *testing.T) {
 		"DecisionPage": admin.Tail{}, "CallPage": admin.Calls{}, "Node": zoneview.Node{}, "Zone": admin.ZoneView{},
 		"ConcurrencyLimit": limitView{}, "Rollout": rollout{}, "Reach": admin.Reach{}, "UsageReport": api.UsageReport{},
 		"RemoteRecords": client.RemoteRecords{},
-		"Policy":        admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": admin.TenantsView{},
+		"Policy":        admin.PolicyView{}, "Model": admin.ModelView{}, "Tenants": tenantPage{},
 		"Trial": api.Trial{}, "TrialPlan": api.TrialPlan{},
 		"AsyncPolicySet": asyncView{}, "DeadLetterPage": admin.LetterPage{},
 		"ModelServers": admin.LLMView{},

@@ -154,7 +154,7 @@ func (m *API) operatorRoutes() {
 	m.operator(allZones, "GET /v1/zones", m.ok(m.admin.listZones))
 	m.operator(coordinators, "DELETE /v1/zones/{zone}", m.ok(m.accounts.forgetZone))
 	m.operator(allZones, "GET /v1/reach", m.ok(m.admin.reach))
-	m.operator(allZones, "GET /v1/tenants", m.ok(m.admin.tenants))
+	m.operator(allZones, "GET /v1/tenants", m.ok(m.accounts.tenants))
 	m.operator(catalogCopy, "GET /v1/accounts", m.ok(m.accounts.list))
 	m.operator(coordinators, "POST /v1/tenants", g.Respond(http.StatusCreated, m.accounts.create))
 	m.operator(catalogCopy, "GET /v1/tenants/{tenant}", m.ok(m.accounts.get))
