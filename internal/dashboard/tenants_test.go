@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// Filters and order apply to all tenants, although the table has few.
+// The gateway is of 0.10.0, so the page itself filters the tenants, and cuts them into pages.
 func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
 	t.Parallel()
 	accounts := make([]string, 10_000)
@@ -16,7 +16,10 @@ func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
 		accounts[i] = fmt.Sprintf(`{"name":"t%d","state":"active","limits":{}}`, i)
 	}
 	const acme = `{"name":"acme","state":"suspended","limits":{"max_running":8,"zones":["eu"]}}`
+	const page = "/tenants?limit=200&accounts=true&%sstate=active&state=suspended&state=deleting"
+	const unfiltered = `{"tenants":[],"missing":[]}`
 	got := visit(t, cluster(map[string]string{
+		fmt.Sprintf(page, ""): unfiltered, fmt.Sprintf(page, "search=ACM&"): unfiltered,
 		"/accounts": "[" + strings.Join(accounts, ",") + "," + acme + `,{"name":"gone","state":"deleted","limits":{}}]`,
 		"/tenants?limit=10000": `{"tenants":[{"tenant":"filed","functions":3,"running":2,"waiting":1,"share":1,
 			"refused":[{"count":4},{"count":3}]}],"missing":["edge"]}`,
@@ -28,7 +31,7 @@ func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
 			"action":"function.deploy","name":"shop","version":3,"detail":"memory 64"}]}`, evil),
 	}, nil), "tenants", `
 		const view = document.getElementById("view"), rows = () => view.querySelectorAll("tbody tr");
-		await until(() => view.innerText.includes("10002 of 10003 tenants; the first 200 are shown"));
+		await until(() => view.innerText.includes("1 to 200 of 10002 tenants."));
 		const seen = [rows().length, rows()[0].innerText, view.querySelector(".notice").innerText];
 		view.querySelector(".sort").click();
 		view.querySelector(".sort").click();
@@ -36,12 +39,13 @@ func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
 		const search = view.querySelector("[name=search]");
 		search.value = "ACM";
 		search.dispatchEvent(new Event("input"));
+		await until(() => view.innerText.includes("1 tenant."));
 		seen.push(rows()[0].innerText, location.hash);
 		view.querySelector("tbody td").click();
 		await until(() => view.innerText.includes("Tenant acme") && !view.innerText.includes("Loading"));
 		return [...seen, document.images.length, view.innerText].join("|").replace(/\s+/g, " ");`)
 	for _, want := range []string{
-		"200|filed active 3 2 1 100 % 7 none|No stats from edge.|t9999|acme suspended 0 0 0 0 % 0 Running calls per zone: 8",
+		"200|filed active 3 2 1 100 % 7 none|No stats from edge.|t198|acme suspended 0 0 0 0 % 0 Running calls per zone: 8",
 		"|#tenants?sort=-Tenant&search=ACM|0|", "Zones eu", "12,345 calls", "2 KiB mean storage",
 		"zone us is missing", "ci 0a deploy",
 		evil + " unverified function.deploy shop version 3 memory 64",

@@ -21,6 +21,9 @@ import (
 func cluster(answers map[string]string, got chan<- string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		what := strings.TrimPrefix(r.Method+" "+strings.TrimPrefix(r.URL.RequestURI(), "/v1"), "GET ")
+		if strings.HasPrefix(what, "/functions?all=1&") { // the page applies the filters and the limit too
+			what = "/functions?all=1"
+		}
 		answer := cmp.Or(answers[what], `404 {"code":"not_found","message":"not found"}`)
 		if r.Method != http.MethodGet {
 			body, _ := io.ReadAll(r.Body)
@@ -133,7 +136,7 @@ func TestIntegrationTenantsSeeTheirCalls(t *testing.T) {
 	got := visit(t, cluster(map[string]string{
 		"/zones": denied, "/zone": denied, "/nodes?sandboxes=0": denied,
 		"/activity?minutes=15": activity(allCovered),
-		"/accounts":            denied, "/tenants?limit=10000": denied,
+		"/tenants?limit=200&accounts=true&state=active&state=suspended&state=deleting": denied,
 	}, nil), "overview", `
 		const view = document.getElementById("view");
 		await until(() => view.innerText.includes("Your queue") && !view.innerText.includes("Loading"));
@@ -440,17 +443,18 @@ func TestIntegrationFunctionsAreFilteredByApplication(t *testing.T) {
 	}, nil), "function?app=default/shop", `
 		const names = () => [...document.querySelectorAll("tbody th")].map(th => th.innerText).join();
 		await until(() => names() === "cart");
-		const apps = document.querySelector("[name=app]"), seen = [apps.value, ...[...apps.options].map(o => o.text)];
-		for (const [app, want] of [["acme/shop", "acme/pay"], ["", "cart,alone,acme/pay"]]) {
+		const apps = document.querySelector("[name=app]"), seen = [apps.value];
+		for (const [app, want] of [["", "cart,alone,acme/pay"], ["acme/shop", "acme/pay"]]) {
 			apps.value = app;
 			apps.dispatchEvent(new Event("change"));
 			await until(() => names() === want);
 			seen.push(location.hash);
 		}
+		seen.push(...[...apps.options].map(o => o.text));
 		location.hash = "function?app=default/gone";
 		await until(() => document.body.innerText.includes("Application gone has no functions"));
 		return seen.join(" ");`)
-	if want := "default/shop All acme/shop shop #function?app=acme%2Fshop #function"; got != want {
+	if want := "default/shop #function #function?app=acme%2Fshop All acme/shop shop"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -2,10 +2,11 @@
 // The calls of all zones, filtered by function, status, node and duration, or found by ID.
 import {minutesOf, rangePicker} from "./activity.js";
 import {callList, deadLetters} from "./call-list.js";
-import {allFunctions} from "./function-list.js";
+import {findFunctions} from "./function-list.js";
 import {el, go, remember} from "./lib.js";
+import {searchField} from "./pager.js";
 import {closer, titleBar} from "./panel.js";
-import {short} from "./parts.js";
+import {patch} from "./patch.js";
 
 export const title = "Calls";
 
@@ -15,6 +16,9 @@ const statuses = [
   [deadLetters, "Dead letters"], ["succeeded", "Succeeded"], ["running", "Running"], ["waiting", "Waiting"],
   ["canceled", "Canceled"],
 ];
+
+/** How many functions the filter suggests. */
+const mostSuggestions = 20;
 
 /** @param {HTMLElement} root @param {Object<string, string>} parameters */
 export function open(root, parameters) {
@@ -42,9 +46,12 @@ export function open(root, parameters) {
     return el("label", {class: box && "check"}, box ? [input, label] : [label, input]);
   }
 
-  const functions = el("select", {}, options([["", "All"], ...id ? [[id, short(id)]] : []]));
-  allFunctions().then(all => functions.append(...options(all.filter(f => f.id !== id).map(f => [f.id, f.label]))),
-    () => {}); // the list says what is wrong
+  const suggestions = el("datalist", {id: "functions"});
+  const suggest = () => findFunctions(mostSuggestions, {search: functions.value.trim()})
+    .then(found => patch(suggestions, options(found.map(f => [f.id, f.label]))), () => {}); // the list has the error
+  const functions = searchField("", suggest);
+  functions.setAttribute("list", suggestions.id);
+  functions.addEventListener("focus", suggest);
   const onlyCalls = [
     field("node", "Node", el("input", {type: "search", placeholder: "All", size: 12})),
     field("min_ms", "Slower than (ms)", el("input", {type: "number", min: 0, step: "any", placeholder: "0"})),
@@ -57,7 +64,7 @@ export function open(root, parameters) {
   const list = callList(stops, () => ({...filter, minutes}));
   root.append(
     titleBar(title, findByID(), onlyCalls.at(-1)),
-    el("div", {class: "filters"}, field("function", "Function", functions),
+    el("div", {class: "filters"}, field("function", "Function", functions), suggestions,
       field("status", "Status", el("select", {}, options(statuses))), onlyCalls.slice(0, -1)),
     list.element);
   adapt();

@@ -14,7 +14,7 @@ function shownValue(value, on) {
   return (Array.isArray(value) ? value : Object.keys(value)).join(", ");
 }
 
-/** @param {any} f as allFunctions() returns it @param {Label[]} labels */
+/** @param {any} f as findFunctions() returns it @param {Label[]} labels */
 export function settings(f, labels) {
   if (f.model) {
     return el("p", {class: "quiet"}, `Model of attached servers · function ${f.name} · a cold start is a load · `,

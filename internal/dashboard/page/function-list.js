@@ -1,23 +1,40 @@
 // @ts-check
-// All functions with their rates, errors, latencies and cold starts.
+// The list of functions, with their rates, errors, latencies and cold starts.
 import {errors, errorsCell, gaps, latency, noCalls, period, rangePicker, readActivity} from "./activity.js";
-import {api, el, remember} from "./lib.js";
+import {api, currentView, el, query, remember} from "./lib.js";
+import {pager, searchField} from "./pager.js";
 import {live, titleBar} from "./panel.js";
 import {denied, few, functionLink, memory, percent, short} from "./parts.js";
 import {patch} from "./patch.js";
 import {table} from "./table.js";
 
+/** The rows of a page. */
+const pageSize = 100;
+
 /**
- * Returns the functions of all tenants for operators, else the caller's. Each gets an id ("tenant/name"), a label, and
- * for a model the name by which other views know it. appID is "tenant/application", or "" without an application.
+ * Returns the first functions of all tenants for operators, else of the caller. Each gets an id ("tenant/name"), a
+ * label, and for a model the name by which other views know it. appID is "tenant/application", or "" without one.
+ * @param {number} limit
+ * @param {{search?: string, app?: string, after?: string, sort?: string, function?: string[]}} [filter] as in
+ *   /v1/functions; after is an id
  * @returns {Promise<any[]>}
  */
-export async function allFunctions() {
-  const all = await api("/functions?all=1").catch(error => {
-    if (denied(error)) return api("/functions");
+export async function findFunctions(limit, filter = {}) {
+  const {search = "", app, after = "", function: names} = filter;
+  /** @param {any} f */
+  const matches = f => {
+    const id = `${f.tenant}/${f.name}`;
+    return [id, f.model ?? ""].some(text => text.toLowerCase().includes(search.toLowerCase())) &&
+      (!app || `${f.tenant}/${f.app}` === app) && (!names || names.includes(id) || names.includes(f.name));
+  };
+  /** @param {number} [most] @returns {Promise<any[]>} */
+  const read = most => api(`/functions${query({all: 1, limit: most, ...filter})}`).catch(error => {
+    if (denied(error)) return api(`/functions${query({limit: most, ...filter, after: after.split("/").at(-1)})}`);
     throw error;
   });
-  return all.map((/** @type {any} */ f) => {
+  let found = await read(limit);
+  if (found.length === limit && !found.every(matches)) found = await read(); // a gateway of 0.10.0 has no filters
+  return found.filter(matches).slice(0, limit).map(f => {
     const id = `${f.tenant}/${f.name}`, model = f.model?.toLowerCase().replace(/:latest$/, "");
     return {...f, id, model, label: model ?? short(id), appID: f.app ? `${f.tenant}/${f.app}` : ""};
   });
@@ -33,39 +50,68 @@ export function kind(f) {
 
 /**
  * @param {HTMLElement} root @param {number} minutes @param {import("./panel.js").Stops} stops
- * @param {string} [app] shows only the functions with this appID
+ * @param {{app?: string, search?: string, after?: string}} parameters app is an appID
  */
-export function functionList(root, minutes, stops, app = "") {
-  const functions = table("Functions", columns(minutes), f => f.id);
+export function functionList(root, minutes, stops, {app = "", search = "", after = ""}) {
+  const functions = table("Functions", columns(minutes), f => f.id, {sorted: () => notes.reload()});
   functions.element.hidden = true;
-  const apps = /** @type {HTMLSelectElement} */ (el("select", {name: "app", onchange: () => {
-    app = apps.value;
-    remember({app});
+  let filter = {app, search, after};
+  const change = () => {
+    filter = {app: apps.value, search: text.value.trim(), after: ""};
+    remember(filter);
     notes.reload();
-  }}));
-  const filters = el("div", {class: "filters", hidden: true}, el("label", {}, "Application", apps));
+  };
+  const apps = /** @type {HTMLSelectElement} */ (el("select", {name: "app", onchange: change},
+    el("option", {value: app})));
+  const text = searchField(search, change), appField = el("label", {hidden: true}, "Application", apps);
+  const knownApps = new Set(["", app]);
   const notes = live(stops, 5000, async () => {
-    const [all, a] = await Promise.all([allFunctions(), readActivity("", {minutes}).catch(error => error)]);
+    const asked = filter, sort = currentView()[1].sort;
+    const [found, a] = await Promise.all(
+      [findFunctions(pageSize + 1, asked), readActivity("", {minutes}).catch(error => error)]);
     const stats = new Map((a.functions ?? []).map((/** @type {any} */ f) => [f.function, f]));
-    const known = [...new Set([app, ...all.map(f => f.appID)])].filter(Boolean).sort();
-    patch(apps, ["", ...known].map(value => el("option", {value}, short(value) || "All")));
-    apps.value = app;
-    filters.hidden = !known.length;
-    const shown = all.filter(f => !app || f.appID === app);
+    const next = found.length > pageSize ? found[pageSize - 1].id : "";
+    const top = (next || asked.after) && !asked.app ? highest(stats, asked.search, minutes) : [];
+    const ranked = top.length ? await findFunctions(pageSize, {function: top}) : [];
+    const shown = ranked.length ? ranked : found.slice(0, pageSize);
+    if (asked !== filter || sort !== currentView()[1].sort) return undefined;
+    for (const f of shown) knownApps.add(f.appID);
+    patch(apps, [...knownApps].sort().map(value => el("option", {value}, short(value) || "All")));
+    apps.value = asked.app;
+    appField.hidden = knownApps.size === 1;
     functions.element.hidden = !shown.length;
     functions.update(shown.map(f => ({...f, stats: stats.get(f.id) ?? noCalls})));
-    if (app && !shown.length) return el("p", {}, `Application ${short(app)} has no functions.`);
-    if (!all.length) {
-      return el("p", {}, "No functions yet. Deploy an example: ", el("code", {}, "rubato deploy --example upper"));
-    }
-    return a instanceof Error ? el("p", {class: "notice warn"}, `No statistics: ${a.message}`) : [gaps(a), period(a)];
+    if (!shown.length) return [el("p", {}, whyNone(asked)), pager("after", asked.after, "")];
+    return [a instanceof Error ? el("p", {class: "notice warn"}, `No statistics: ${a.message}`) : [gaps(a), period(a)],
+      ranked.length ? el("p", {class: "quiet"}, `Functions with calls, at most ${pageSize}. Sort by name to list all.`) :
+        pager("after", asked.after, next)];
   });
-  root.append(titleBar("Functions", rangePicker("function", minutes)), filters, notes.element, functions.element);
+  root.append(titleBar("Functions", rangePicker("function", minutes)),
+    el("div", {class: "filters"}, el("label", {}, "Name", text), appField), notes.element, functions.element);
+}
+
+/**
+ * Returns the ids of the functions with the highest values, if the table is sorted by a statistic in that order. So the
+ * function with the most errors comes first, on whichever page its name is.
+ * @param {Map<string, any>} stats by id @param {string} search @param {number} minutes
+ */
+function highest(stats, search, minutes) {
+  const column = statistics(minutes).find(c => `-${c.name}` === currentView()[1].sort);
+  if (!column) return [];
+  const value = (/** @type {string} */ id) => Number(column.value({stats: stats.get(id)}));
+  return [...stats.keys()].filter(Boolean).filter(id => id.includes(search.toLowerCase()))
+    .sort((a, b) => value(b) - value(a)).slice(0, pageSize);
+}
+
+/** @param {{app: string, search: string, after: string}} filter */
+function whyNone({app, search, after}) {
+  if (search || after) return "No functions match.";
+  if (app) return `Application ${short(app)} has no functions.`;
+  return ["No functions yet. Deploy an example: ", el("code", {}, "rubato deploy --example upper")];
 }
 
 /** @param {number} minutes @returns {import("./table.js").Column[]} */
-const columns = minutes => [
-  {name: "Function", value: f => f.label, show: f => functionLink(f.id, f.model)},
+const statistics = minutes => [
   {name: "Calls/s", value: f => f.stats.per_second, num: true, show: f => few(f.stats.per_second)},
   {name: "Errors", value: f => errors(f.stats), num: true, title: "Failed and rejected calls",
     show: f => errorsCell(f.stats, {minutes, function: f.id})},
@@ -73,6 +119,12 @@ const columns = minutes => [
   {name: "p99", value: f => f.stats.p99_ms, num: true, show: f => latency(f.stats.p99_ms)},
   {name: "Cold starts", value: f => f.stats.cold / (f.stats.calls || 1), num: true,
     show: f => percent(f.stats.cold / f.stats.calls)},
+];
+
+/** @param {number} minutes @returns {import("./table.js").Column[]} */
+const columns = minutes => [
+  {name: "Function", value: f => f.label, show: f => functionLink(f.id, f.model)},
+  ...statistics(minutes),
   {name: "Application", value: f => f.app ?? ""},
   {name: "Kind", value: kind},
   {name: "Version", value: f => f.version, num: true},

@@ -7,7 +7,7 @@ import {s3Reads} from "./call-data.js";
 import {callList, tenantHeader} from "./call-list.js";
 import {deploymentLog} from "./deployments.js";
 import {schedules, settings, starts} from "./function-facts.js";
-import {allFunctions, functionList, kind} from "./function-list.js";
+import {findFunctions, functionList, kind} from "./function-list.js";
 import {functionZones} from "./function-zones.js";
 import {hours} from "./hour.js";
 import {card, closer, live, titleBar} from "./panel.js";
@@ -24,13 +24,14 @@ const soon = 5000, later = 10_000;
 
 /**
  * @param {HTMLElement} root
- * @param {{name?: string, minutes?: string, app?: string}} parameters name: "NAME", or "TENANT/NAME"
+ * @param {{name?: string, minutes?: string, app?: string, search?: string, after?: string}} parameters name: "NAME", or
+ *   "TENANT/NAME"
  * @returns {() => void} closes the view
  */
 export function open(root, parameters) {
   const stops = [];
   if (parameters.name) one(root, parameters.name, minutesOf(parameters), stops);
-  else functionList(root, minutesOf(parameters), stops, parameters.app);
+  else functionList(root, minutesOf(parameters), stops, parameters);
   return closer(stops);
 }
 
@@ -46,7 +47,7 @@ function one(root, id, minutes, stops) {
   const deployments = deploymentLog(true, () => redraw());
   const about = live(stops, later, async () => {
     labels ??= await api("/setting-labels");
-    const f = (await allFunctions()).find(f => f.name === name && (!tenant || f.tenant === tenant));
+    const [f] = await findFunctions(1, {function: [id]});
     if (!f) return el("p", {class: "notice error"}, "Function not found. It may have been deleted.");
     deployments.add([f]);
     const own = parts.hasChildNodes() || (await api(path, {headers}).catch(() => null))?.tenant === f.tenant;

@@ -206,10 +206,13 @@ export function bytes(n) {
  */
 export const link = (view, parameters = {}) => "#" + view + query(parameters);
 
-/** Returns "?a=1&b=2" for the parameters with a value, or "". @param {Object<string, any>} parameters */
+/**
+ * Returns "?a=1&b=2" for the parameters with a value, or "". An array repeats its parameter.
+ * @param {Object<string, any>} parameters
+ */
 export function query(parameters) {
   const given = Object.entries(parameters).filter(([, value]) => value != null && value !== "");
-  const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
+  const text = new URLSearchParams(given.flatMap(([name, value]) => [value].flat().map(v => [name, v]))).toString();
   return text && "?" + text;
 }
 

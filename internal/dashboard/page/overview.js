@@ -3,7 +3,7 @@
 import {errors, errorsCell, failuresLink, minutesOf, rangePicker, readActivity, totalsAndCharts} from "./activity.js";
 import {deploymentLog} from "./deployments.js";
 import {deadLetters} from "./call-list.js";
-import {allFunctions} from "./function-list.js";
+import {findFunctions} from "./function-list.js";
 import {api, el, every, link} from "./lib.js";
 import {card, closer, live, titleBar} from "./panel.js";
 import {allZones, badge, count, functionLink, percent} from "./parts.js";
@@ -16,6 +16,8 @@ export const title = "Overview";
 
 /** How many functions with errors are named, and how many places of one finding. */
 const mostFunctions = 5, mostPlaces = 8;
+/** How many of the latest deployments are read at once. */
+const mostDeployments = 100;
 /** How many dead letters are counted. Each costs a read from the store. */
 const mostLetters = 100;
 /** From these shares of errors on, Health lists a function as a warning, and as a problem. */
@@ -51,7 +53,8 @@ export function open(root, parameters) {
     drawHealth();
     return [totalsAndCharts(a, {minutes}, deployments), a.total.calls ? failing(a, minutes) : await firstSteps()];
   });
-  stops.push(every(30_000, () => allFunctions().then(deployments.add, () => {}))); // charts are useful without marks
+  const latest = () => findFunctions(mostDeployments, {sort: "modified"});
+  stops.push(every(30_000, () => latest().then(deployments.add, () => {}))); // charts are useful without marks
   const zones = zoneTable();
   root.append(
     titleBar(title, rangePicker("overview", minutes)),
@@ -99,7 +102,7 @@ async function backgroundFailures() {
 
 /** Says how to make a first call, if nothing is deployed. */
 async function firstSteps() {
-  const functions = await allFunctions().catch(error => [error]);
+  const functions = await findFunctions(1).catch(error => [error]);
   if (functions.length) return null;
   const [server] = await api("");
   const to = server === "http://127.0.0.1:7070" ? "" : ` --server ${server}`;

@@ -17,11 +17,12 @@ import {patch} from "./patch.js";
  * @param {string} label what the table has, for those who cannot see it
  * @param {Column[]} columns the first one names the row
  * @param {(row: any) => string} key tells rows apart
- * @param {{href?: (row: any) => string, fixed?: boolean, most?: number}} [options] href is opened by a click on the
- *   row; fixed tables cannot be sorted; most limits the rows that are shown, after sorting
+ * @param {{href?: (row: any) => string, fixed?: boolean, most?: number, sorted?: () => void}} [options] href is opened
+ *   by a click on the row; fixed tables cannot be sorted; most limits the rows that are shown, after sorting; sorted is
+ *   called after a click on a heading
  * @returns {{element: HTMLElement, update: (rows: any[]) => void}}
  */
-export function table(label, columns, key, {href, fixed, most} = {}) {
+export function table(label, columns, key, {href, fixed, most, sorted} = {}) {
   let rows = [], by = null, down = false;
   const body = el("tbody", {onclick: ({target}) => {
     const to = target.closest("tr")?.dataset.href;
@@ -31,6 +32,7 @@ export function table(label, columns, key, {href, fixed, most} = {}) {
     fixed ? column.name : el("button", {type: "button", class: "sort", onclick: () => {
       sortBy(column, by === column ? !down : !!column.num);
       remember({sort: (down ? "-" : "") + column.name});
+      sorted?.();
     }}, column.name)));
   const [, minus, name] = /^(-?)(.*)/s.exec(currentView()[1].sort ?? "");
   if (!fixed) sortBy(columns.find(column => column.name === name), !!minus);
@@ -45,8 +47,8 @@ export function table(label, columns, key, {href, fixed, most} = {}) {
   }
 
   function draw() {
-    const sorted = by ? [...rows].sort((a, b) => (down ? -1 : 1) * compare(by.value(a), by.value(b))) : rows;
-    patch(body, sorted.slice(0, most).map(row => el("tr", {"data-key": key(row), "data-href": href?.(row)},
+    const ordered = by ? [...rows].sort((a, b) => (down ? -1 : 1) * compare(by.value(a), by.value(b))) : rows;
+    patch(body, ordered.slice(0, most).map(row => el("tr", {"data-key": key(row), "data-href": href?.(row)},
       columns.map((column, i) => el(i ? "td" : "th", {scope: i ? null : "row", class: kind(column)},
         (column.show ?? column.value)(row))))));
   }

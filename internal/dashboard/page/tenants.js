@@ -1,6 +1,7 @@
 // @ts-check
 // All tenants with their state, limits and load, for operators. With a name, it shows that tenant.
-import {api, el, link, remember} from "./lib.js";
+import {api, el, link, query, remember} from "./lib.js";
+import {pager, searchField} from "./pager.js";
 import {closer, live, titleBar} from "./panel.js";
 import {count, denied, percent} from "./parts.js";
 import {patch} from "./patch.js";
@@ -14,58 +15,51 @@ export const title = "Tenants";
  * @typedef {{tenant: string, functions: number, running: number, waiting: number, share: number,
  *   refused: {count: number}[]}} Load
  * @typedef {Account & Partial<Load>} Row
+ * @typedef {{search: string, state: string, offset: number}} Filter
  */
 
-/** The most rows that the table has. Filters and order apply to all tenants first. */
-const mostShown = 200;
-/** The most tenants whose load a gateway lists, those with the most load first. */
+/** The rows of a page. */
+const pageSize = 200;
+/** The most tenants whose load a gateway of 0.10.0 lists, those with the most load first. */
 const mostLoads = 10_000;
+const allStates = ["active", "suspended", "deleting", "deleted"];
 
-/** @param {HTMLElement} root @param {{name?: string, search?: string, state?: string}} parameters */
-export function open(root, {name, search = "", state = ""}) {
+/** @param {HTMLElement} root @param {{name?: string, search?: string, state?: string, offset?: string}} parameters */
+export function open(root, {name, search = "", state = "", offset}) {
   /** @type {import("./panel.js").Stops} */
   const stops = [];
-  root.append(...name ? tenant(name, stops) : all(search, state, stops));
+  root.append(...name ? tenant(name, stops) : all({search, state, offset: Math.max(Number(offset) || 0, 0)}, stops));
   return closer(stops);
 }
 
-/** @param {string} search @param {string} state @param {import("./panel.js").Stops} stops */
-function all(search, state, stops) {
-  /** @type {Row[]} */
-  let rows = [];
-  const list = table("Tenants", columns, t => t.name, {href: t => link("tenants", {name: t.name}), most: mostShown});
-  const summary = el("p", {class: "quiet"});
-  const text = /** @type {HTMLInputElement} */ (el("input", {type: "search", name: "search", value: search,
-    placeholder: "All", oninput: filter}));
-  const states = /** @type {HTMLSelectElement} */ (el("select", {name: "state", onchange: filter},
-    ["", "active", "suspended", "deleting", "deleted"].map(value =>
-      el("option", {value, selected: value === state}, value || "All but deleted"))));
+/** @param {Filter} filter @param {import("./panel.js").Stops} stops */
+function all(filter, stops) {
+  const list = table("Tenants", columns, t => t.name, {href: t => link("tenants", {name: t.name})});
+  const summary = el("div"), text = searchField(filter.search, change);
+  const states = /** @type {HTMLSelectElement} */ (el("select", {name: "state", onchange: change},
+    ["", ...allStates].map(value =>
+      el("option", {value, selected: value === filter.state}, value || "All but deleted"))));
   const content = el("div", {hidden: true},
     el("div", {class: "filters"}, el("label", {}, "Name", text), el("label", {}, "State", states)),
     summary, list.element);
 
-  function filter() {
-    remember({search: text.value, state: states.value});
-    draw();
-  }
-
-  function draw() {
-    const part = text.value.trim().toLowerCase();
-    const found = rows.filter(t =>
-      t.name.includes(part) && (states.value ? t.state === states.value : t.state !== "deleted"));
-    list.element.hidden = !found.length;
-    list.update(found);
-    patch(summary, found.length < rows.length && `${found.length} of `, count(rows.length, "tenant"),
-      found.length > mostShown && `; the first ${mostShown} are shown`, ".");
+  function change() {
+    filter = {search: text.value.trim(), state: states.value, offset: 0};
+    remember({...filter, offset: ""});
+    notes.reload();
   }
 
   const notes = live(stops, 10_000, async () => {
     try {
-      const [accounts, load] = await Promise.all([api("/accounts"), api(`/tenants?limit=${mostLoads}`)]);
-      rows = join(accounts, load.tenants);
+      const asked = filter, {rows, more, missing} = await readPage(asked), end = asked.offset + rows.length;
+      if (asked !== filter) return undefined;
       content.hidden = false;
-      draw();
-      return load.missing.length > 0 && el("p", {class: "notice warn"}, `No stats from ${load.missing.join(", ")}.`);
+      list.element.hidden = !rows.length;
+      list.update(rows);
+      const range = rows.length > 0 && rows.length < end + more && `${asked.offset + 1} to ${end} of `;
+      patch(summary, el("p", {class: "quiet"}, range, rows.length ? count(end + more, "tenant") : "No tenants", "."),
+        pager("offset", asked.offset, more && end));
+      return missing.length > 0 && el("p", {class: "notice warn"}, `No stats from ${missing.join(", ")}.`);
     } catch (error) {
       if (!denied(error)) throw error;
       return el("p", {}, "This view requires an operator token.");
@@ -74,8 +68,21 @@ function all(search, state, stops) {
   return [titleBar(title), notes.element, content];
 }
 
+/** @param {Filter} filter @returns {Promise<{rows: Row[], more: number, missing: string[]}>} */
+async function readPage({search, state, offset}) {
+  const states = state ? [state] : allStates.filter(s => s !== "deleted");
+  const page = await api(
+    `/tenants${query({limit: pageSize, accounts: true, search, state: states, offset: offset || ""})}`);
+  if (page.accounts) return {...page, rows: join(page.accounts, page.tenants)};
+  // A gateway of 0.10.0 has neither filters nor pages.
+  const [accounts, load] = await Promise.all([api("/accounts"), api(`/tenants?limit=${mostLoads}`)]);
+  const rest = join(accounts, load.tenants)
+    .filter(t => t.name.includes(search.toLowerCase()) && states.includes(t.state)).slice(offset);
+  return {rows: rest.slice(0, pageSize), more: Math.max(rest.length - pageSize, 0), missing: load.missing};
+}
+
 /**
- * Returns all tenants, those with the most load first. One without an account is active, and has no limits.
+ * Returns the tenants, those with the most load first. One without an account is active, and has no limits.
  * @param {Account[]} accounts @param {Load[]} loads @returns {Row[]}
  */
 function join(accounts, loads) {
