@@ -59,7 +59,9 @@ func (z *Zone) report(ctx context.Context) any {
 	var candidates, nodes, coordinators, sources error
 	queries.Go(func() { r.Candidates, candidates = z.elector.Candidates(ctx) })
 	queries.Go(func() { coordinators = z.queryCoordinators(ctx, r) })
-	queries.Go(func() { nodes = z.queryNodes(ctx, r) })
+	versions := sync.OnceValue(z.callableVersions) // no query waits for it, since a large catalog takes time
+	queries.Go(func() { r.AddUnisolated(versions()) })
+	queries.Go(func() { nodes = z.queryNodes(ctx, r, versions) })
 	queries.Go(func() { r.Secrets = z.secretsReport() })
 	queries.Go(func() { sources = z.querySources(ctx, r) })
 	queries.Go(func() { r.Capacity = z.queryCapacity(ctx) })
@@ -213,8 +215,15 @@ func (z *Zone) queryStream(ctx context.Context, r *report.Stream) {
 	}
 }
 
-// queryNodes adds the nodes, and then the findings about versions. So a large catalog takes no time from any query.
-func (z *Zone) queryNodes(ctx context.Context, r *report.Report) error {
+// callableVersions returns the callable versions of all functions, in any order. The caller must not modify them.
+func (z *Zone) callableVersions() (versions []*api.Function) {
+	for id, f := range z.Daemon.Catalog.EachFunction {
+		versions = report.AppendCallable(versions, f, z.Daemon.Catalog.Published(id))
+	}
+	return versions
+}
+
+func (z *Zone) queryNodes(ctx context.Context, r *report.Report, versions func() []*api.Function) error {
 	nodes, err := z.Daemon.Nodes(ctx)
 	for _, n := range nodes {
 		r.Nodes = append(r.Nodes, report.Node{
@@ -224,13 +233,8 @@ func (z *Zone) queryNodes(ctx context.Context, r *report.Report) error {
 			GVisor: n.GVisor, Failing: n.Failing,
 		})
 	}
-	var versions []*api.Function
-	for id, f := range z.Daemon.Catalog.EachFunction {
-		versions = report.AppendCallable(versions, f, z.Daemon.Catalog.Published(id))
-	}
-	r.AddUnisolated(versions)
-	r.AddS3(versions, nodes)
-	r.AddRestrictions(versions, nodes)
+	r.AddS3(versions(), nodes)
+	r.AddRestrictions(versions(), nodes)
 	return err
 }
 
