@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
@@ -52,9 +53,13 @@ func (s *Functions) list(r *http.Request, c gateway.Caller) (any, error) {
 		return nil, err
 	}
 	visible := s.finder.EachFunction
-	if !all {
+	lacksTenant := func(name string) bool { return !strings.Contains(name, "/") }
+	switch {
+	case !all:
 		visible = withIDs(s.finder.Functions(c.Tenant))
 		q.Set("after", c.Tenant+"/"+q.Get("after"))
+	case q.Has("function") && !slices.ContainsFunc(q["function"], lacksTenant):
+		visible = withIDs(s.findEach(q["function"]))
 	}
 	page, _ := first.N(matching(visible, q), limit, order)
 	out := make([]functionView, 0, len(page))
@@ -67,6 +72,16 @@ func (s *Functions) list(r *http.Request, c gateway.Caller) (any, error) {
 		out = append(out, v)
 	}
 	return out, nil
+}
+
+// findEach returns the functions that exist, each once.
+func (s *Functions) findEach(ids []string) (found []api.Function) {
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
+		if f, exists := s.finder.Function(id); exists {
+			found = append(found, f)
+		}
+	}
+	return found
 }
 
 func withIDs(functions []api.Function) iter.Seq2[string, *api.Function] {

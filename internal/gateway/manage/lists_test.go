@@ -40,6 +40,7 @@ func TestListOfFunctionsHasFilters(t *testing.T) {
 		{opToken, "all=1&search=llama3.2", "acme/llama-0a"},
 		{opToken, "all=1&app=acme/shop", "acme/cart acme/pay"},
 		{opToken, "all=1&function=other/cart&function=pay&function=car", "acme/pay other/cart"},
+		{opToken, "all=1&function=other/cart&function=acme/none&function=other/cart", "other/cart"},
 		{opToken, "all=1&sort=modified&limit=2", "other/cart acme/cart"},
 		{acmeToken, "search=cart", "acme/cart"},
 		{acmeToken, "after=cart&app=acme/shop", "acme/pay"},
@@ -67,7 +68,7 @@ type indexed struct {
 
 func (c indexed) EachFunction(func(string, *api.Function) bool) { c.t.Error("all functions were read") }
 
-func TestListOfATenantReadsOnlyItsFunctions(t *testing.T) {
+func TestListsOfATenantOrOfIDsReadNoOtherFunctions(t *testing.T) {
 	d := newFixture(t, "on")
 	clear(d.z.Deployed)
 	d.z.Put(api.Function{Tenant: "acme", Name: "cart"})
@@ -76,10 +77,12 @@ func TestListOfATenantReadsOnlyItsFunctions(t *testing.T) {
 		url: func(*http.Request, string, string, string) string { return "" },
 	}
 	var c gateway.Caller
-	c.Tenant = "acme"
-	got, err := s.list(httptest.NewRequestWithContext(t.Context(), "GET", "/v1/functions", nil), c)
-	if err != nil || len(got.([]functionView)) != 1 {
-		t.Errorf("got %v, %v", got, err)
+	c.Tenant, c.Operator = "acme", true
+	for _, path := range []string{"/v1/functions", "/v1/functions?all=1&function=acme/cart"} {
+		got, err := s.list(httptest.NewRequestWithContext(t.Context(), "GET", path, nil), c)
+		if err != nil || len(got.([]functionView)) != 1 {
+			t.Errorf("%s: got %v, %v", path, got, err)
+		}
 	}
 }
 
