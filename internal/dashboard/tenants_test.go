@@ -45,7 +45,8 @@ func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
 		await until(() => view.innerText.includes("Tenant acme") && !view.innerText.includes("Loading"));
 		return [...seen, document.images.length, view.innerText].join("|").replace(/\s+/g, " ");`)
 	for _, want := range []string{
-		"200|filed active 3 2 1 100 % 7 none|No stats from edge.|t198|acme suspended 0 0 0 0 % 0 Running calls per zone: 8",
+		"200|filed active 3 2 1 100 % 7 none|No stats from edge.|t198|",
+		"|t198|acme suspended 0 0 0 0 % 0 Running calls per zone: 8",
 		"|#tenants?sort=-Tenant&search=ACM|0|", "Zones eu", "12,345 calls", "2 KiB mean storage",
 		"zone us is missing", "ci 0a deploy",
 		evil + " unverified function.deploy shop version 3 memory 64",

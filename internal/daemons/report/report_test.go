@@ -59,7 +59,9 @@ func TestReportListsTheFirstVersionsOfALargeCatalog(t *testing.T) {
 		t.Fatalf("lists of %v, and %d more", lengths, r.Unisolated.More)
 	}
 	for i, id := range want[:MaxListed] {
-		got := []string{r.Unisolated.Names[i], r.S3[i].Version, r.Restrictions.Forbidden[i].Version, r.StalledRollouts[i]}
+		got := []string{
+			r.Unisolated.Names[i], r.S3[i].Version, r.Restrictions.Forbidden[i].Version, r.StalledRollouts[i],
+		}
 		if !slices.Equal(got, []string{id + ":0", id + ":0", id + ":0", id}) {
 			t.Fatalf("entry %d: %q, want %s", i, got, id)
 		}

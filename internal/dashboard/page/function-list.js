@@ -83,7 +83,7 @@ export function functionList(root, minutes, stops, {app = "", search = "", after
     functions.update(shown.map(f => ({...f, stats: stats.get(f.id) ?? noCalls})));
     if (!shown.length) return [el("p", {}, whyNone(asked)), pager("after", asked.after, "")];
     return [a instanceof Error ? el("p", {class: "notice warn"}, `No statistics: ${a.message}`) : [gaps(a), period(a)],
-      ranked.length ? el("p", {class: "quiet"}, `Functions with calls, at most ${pageSize}. Sort by name to list all.`) :
+      ranked.length ? el("p", {class: "quiet"}, `Up to ${pageSize} functions with calls. Sort by name to list all.`) :
         pager("after", asked.after, next)];
   });
   root.append(titleBar("Functions", rangePicker("function", minutes)),
