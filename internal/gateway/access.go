@@ -13,6 +13,8 @@ type AccessStore interface {
 	Account(tenant string) *api.Account
 	// Token returns the token with a hash, also if it has expired or is revoked; nil if there is none.
 	Token(hash [sha256.Size]byte) *api.Resource
+	// TokenByID is Token for an api.TokenID.
+	TokenByID(id string) *api.Resource
 	// Issuer returns the issuer with a URL and an audience; nil if there is none, or it was removed.
 	Issuer(url, audience string) *api.Resource
 	// Resource returns one of any kind.

@@ -166,13 +166,12 @@ func (s *tokenRoutes) revoke(r *http.Request, c gateway.Caller) (any, error) {
 	if err := s.finder.Ready(); err != nil {
 		return nil, err
 	}
-	all := s.store.Resources(api.KindToken, "")
-	i := slices.IndexFunc(all, func(t api.Resource) bool { return t.Name == id })
+	token := s.store.TokenByID(id)
 	missing := fmt.Errorf("%w: no token %s", api.ErrNotFound, id)
-	if i < 0 {
+	if token == nil {
 		return nil, missing
 	}
-	stored, err := s.store.ChangeAccess(r.Context(), api.KindToken, all[i].Tenant, id, c.RequestID,
+	stored, err := s.store.ChangeAccess(r.Context(), api.KindToken, token.Tenant, id, c.RequestID,
 		func(r *api.Resource) error {
 			if r.Token == nil {
 				return missing

@@ -41,6 +41,14 @@ func (s *Store) Token(hash [sha256.Size]byte) *api.Resource {
 	return nil
 }
 
+// TokenByID returns the token with an ID, or nil.
+func (s *Store) TokenByID(id string) *api.Resource {
+	if r, ok := s.Resource(api.KindToken, "", id); ok {
+		return &r
+	}
+	return nil
+}
+
 // Issuer returns the issuer with a URL and an audience, or nil.
 func (s *Store) Issuer(url, audience string) *api.Resource {
 	for _, r := range s.Resources(api.KindIssuer, "") {

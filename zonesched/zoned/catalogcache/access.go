@@ -24,6 +24,13 @@ func (x *Index) Token(hash [sha256.Size]byte) *api.Resource {
 	return token
 }
 
+// TokenByID is Token for an api.TokenID.
+func (x *Index) TokenByID(id string) *api.Resource {
+	r, _ := x.tokenIDs.Load(id)
+	token, _ := r.(*api.Resource)
+	return token
+}
+
 // HasAccess reports whether the catalog has any account, token or issuer.
 func (x *Index) HasAccess() bool {
 	return x.HasResource(api.KindAccount, "") || x.HasResource(api.KindToken, "") || x.HasResource(api.KindIssuer, "")
@@ -37,6 +44,7 @@ func (x *Index) indexAccess(r api.Resource) {
 		x.accounts.Store(r.Tenant, r.Account)
 	case r.Token != nil:
 		x.tokens.Store([sha256.Size]byte(r.Token.Hash), &r)
+		x.tokenIDs.Store(r.Name, &r)
 	case r.Kind == api.KindIssuer:
 		x.indexIssuer(&r)
 	case r.Kind == api.KindAccount:
@@ -44,6 +52,7 @@ func (x *Index) indexAccess(r api.Resource) {
 	case r.Kind == api.KindToken:
 		if old, ok := x.Resource(r.Kind, r.Tenant, r.Name); ok {
 			x.tokens.Delete([sha256.Size]byte(old.Token.Hash))
+			x.tokenIDs.Delete(r.Name)
 		}
 	}
 }

@@ -19,6 +19,7 @@ type Index struct {
 	rollouts  sync.Map // ID -> *api.Rollout, of published
 	accounts  sync.Map // tenant -> *api.Account
 	tokens    sync.Map // hash -> *api.Resource
+	tokenIDs  sync.Map // api.TokenID -> *api.Resource
 	issuers   sync.Map // issuerKey -> []*api.Resource, sorted by name
 	settings  atomic.Pointer[map[string]string]
 
