@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -84,6 +86,16 @@ func (d *Daemon) onStatus(m *messaging.Msg) {
 	}
 }
 
+// partOfTenants keeps one of several parts, if arg is "PART/PARTS" and counts from 0. All may not fit into a message.
+func partOfTenants(all map[string]catalog.Usage, arg string) map[string]catalog.Usage {
+	var part, parts uint64
+	_, err := fmt.Sscanf(arg, "%d/%d", &part, &parts)
+	if err == nil && parts > 0 {
+		maps.DeleteFunc(all, func(name string, _ catalog.Usage) bool { return api.Hash(name)%parts != part })
+	}
+	return all
+}
+
 // sendStatus replies with a Status. Call it on the loop.
 func (d *Daemon) sendStatus(q *wire.Query, replyTo string) {
 	s := Status{Leader: d.self.id, Zones: d.planning.zones(), Merges: d.planning.merges}
@@ -102,7 +114,7 @@ func (d *Daemon) sendStatus(q *wire.Query, replyTo string) {
 			}
 		}
 		if q.Kind == "tenants" {
-			s.Tenants = c.Usages()
+			s.Tenants = partOfTenants(c.Usages(), q.Arg)
 		}
 		if q.Kind == "forgotten" {
 			s.Forgotten = c.DeletedZones()
