@@ -1,6 +1,6 @@
 version: "2"
 run:
-  build-tags: [integration, compat, bystanders, links]
+  build-tags: [integration, compat, bystanders, links, largecatalog]
 linters:
   default: none
   enable: [govet, errcheck, staticcheck, ineffassign, unused, misspell, revive]
