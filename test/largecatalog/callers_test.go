@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	callInterval = 25 * time.Millisecond
+	callInterval = 50 * time.Millisecond
 	// One call in firstCallShare goes to a function that was never called, as long as the catalog has one.
-	firstCallShare = 10
+	firstCallShare = 15
 	// busyTenants is how many tenants get the other calls, each for four functions.
 	busyTenants = 3
 )

@@ -46,6 +46,8 @@ type cluster struct {
 	raftAddresses map[string]string
 	// leader and standby are the zone's schedulers.
 	leader, standby string
+	// schedulerFlags are further settings of the schedulers.
+	schedulerFlags []string
 }
 
 // newCluster writes the keys, and starts NATS and etcd.
@@ -137,9 +139,12 @@ func (c *cluster) startCoordinators() time.Duration {
 // startScheduler returns the time until its gateway is ready.
 func (c *cluster) startScheduler(name string) time.Duration {
 	started := time.Now()
-	c.startDaemon(name, "zone", "--zone.zone", zoneName, "--zone.name", name, "--zone.dir", c.data(name),
+	args := []string{
+		"zone", "--zone.zone", zoneName, "--zone.name", name, "--zone.dir", c.data(name),
 		"--etcd.endpoints", c.servers.Etcd, "--gateway.tokens_file", c.data("tokens.yaml"),
-		"--zone.hub_key_file", c.data("hub.key"), "--zone.secrets_key_file", c.data("secrets.key"))
+		"--zone.hub_key_file", c.data("hub.key"), "--zone.secrets_key_file", c.data("secrets.key"),
+	}
+	c.startDaemon(name, append(args, c.schedulerFlags...)...)
 	c.seeReady(name)
 	c.t.Logf("to profile %s: %s profile --server %s --token %s", name, c.program, c.url(name), c.operator)
 	return time.Since(started)

@@ -5,8 +5,9 @@
 # request METHOD HOST:PORT PATH [BODY] sets body and id from the response.
 request() {
 	local line length=0
-	exec 3<>"/dev/tcp/${2%:*}/${2##*:}"
+	exec 3<>"/dev/tcp/${2%:*}/${2##*:}" || exit
 	printf '%s %s HTTP/1.0\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s' "$1" "$3" "$2" "${#4}" "$4" >&3
+	read -r line <&3 || exit # the status line
 	while read -r line <&3 && line=${line%$'\r'} && [[ $line ]]; do
 		case ${line,,} in
 		content-length:*) length=${line#* } ;;
