@@ -12,6 +12,8 @@ import (
 	"github.com/rubato-faas/rubato/client"
 )
 
+var errWrongResult = errors.New("wrong result")
+
 // call calls a function at a gateway's URL with its tenant's token, and checks the result.
 func (c *cluster) call(url string, f function) error {
 	got, err := c.send(http.MethodPost, url+"/v1/functions/"+f.name()+"/invoke", c.tokens[f.tenant])
@@ -19,7 +21,7 @@ func (c *cluster) call(url string, f function) error {
 		return fmt.Errorf("call %v: %w", f, err)
 	}
 	if want := c.result(f); got != want {
-		return fmt.Errorf("call %v: got %q, want %q", f, got, want)
+		return fmt.Errorf("call %v: %w: got %q, want %q", f, errWrongResult, got, want)
 	}
 	return nil
 }
@@ -63,7 +65,7 @@ func (c *cluster) seeChanges(tenant int) {
 	for _, gateway := range []string{c.leader, c.standby} {
 		c.see(gateway+" has the change", func() error {
 			err := c.call(c.url(gateway), function{tenant, changing})
-			if errors.As(err, new(statusError)) {
+			if err != nil && !errors.Is(err, errWrongResult) {
 				c.t.Fatal(err)
 			}
 			return err

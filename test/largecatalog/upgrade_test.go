@@ -11,8 +11,11 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
+	"github.com/rubato-faas/rubato/internal/membership/etcdreg"
 	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
@@ -38,7 +41,7 @@ func TestUpgradePassesTheOldLimit(t *testing.T) {
 	u.cluster = newCluster(t, newProvider(*upgradeSize), u.old)
 	// With such a catalog on a busy host, the old release's leader pauses for longer than the defaults allow.
 	u.schedulerFlags = []string{
-		"--zone.leader_timeout", clustertest.LeaderTimeout, "--etcd.ttl", clustertest.LeaseTTL,
+		"--zone.leader_timeout", clustertest.LeaderTimeout, "--etcd.ttl", "10s",
 		"--zone.scheduler.node_timeout", clustertest.NodeTimeout,
 	}
 	b := builder{catalog.New(), t}
@@ -156,12 +159,27 @@ func (u *upgrade) checkOldLimit() {
 	}
 }
 
+// seeCandidates waits until schedulers can take over. One that has restarted is ready half a lease before that.
+func (c *cluster) seeCandidates(want int64) {
+	etcd, err := clientv3.NewFromURL(c.servers.Etcd)
+	must(c.t, err)
+	defer func() { must(c.t, etcd.Close()) }()
+	c.see("the schedulers are candidates", func() error {
+		keys, err := etcd.Get(c.t.Context(), etcdreg.DefaultConfig().Prefix+"/"+zoneName+"/", clientv3.WithPrefix())
+		if err == nil && keys.Count != want {
+			return fmt.Errorf("%d candidates, want %d", keys.Count, want)
+		}
+		return err
+	})
+}
+
 // upgradeScheduler moves the callers to the other gateway first, as a load balancer would.
 func (u *upgrade) upgradeScheduler(name, other string) {
 	u.callers.use(other)
 	u.callers.check()
 	u.end(name, syscall.SIGTERM)
 	u.startScheduler(name)
+	u.seeCandidates(2)
 	u.seeZone(1)
 	u.addFunctions(name)
 	u.addFunctions(other)
