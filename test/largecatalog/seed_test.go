@@ -4,12 +4,16 @@ package largecatalog
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc64"
 	"io"
 	"os"
+	"path/filepath"
 	"runtime"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
@@ -26,27 +30,33 @@ type writeCost struct {
 	took, cpu time.Duration
 }
 
-// seed gives each coordinator a snapshot to start from. A running coordinator writes one only after thousands of
-// changes, at a random time. So seed returns the cost of its own write, which runs the same code.
+// seed gives each coordinator a snapshot to start from, in the layout of hashicorp/raft. A running coordinator writes
+// one only after thousands of changes, at a random time. So seed returns the cost of its own write, which does the same
+// work.
 func (c *cluster) seed(from *catalog.Catalog) (cost writeCost) {
-	var members raft.Configuration
-	for _, id := range coordinatorNames {
-		members.Servers = append(members.Servers,
-			raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(c.raftAddresses[id])})
+	var members []map[string]string
+	for _, name := range coordinatorNames {
+		members = append(members, map[string]string{"ID": name, "Address": c.raftAddresses[name]})
 	}
 	index, _ := from.Chain()
-	_, transport := raft.NewInmemTransport("") // it only encodes addresses
-	for _, id := range coordinatorNames {
-		store, err := raft.NewFileSnapshotStore(c.data(id), 1, io.Discard)
+	id := fmt.Sprintf("1-%d-1", index) // term, index and time
+	for _, name := range coordinatorNames {
+		dir := filepath.Join(c.data(name), "snapshots", id)
+		must(c.t, os.MkdirAll(dir, 0o700))
+		state, err := os.Create(filepath.Join(dir, "state.bin"))
 		must(c.t, err)
+		checksum := crc64.New(crc64.MakeTable(crc64.ECMA))
 		runtime.GC()
 		started, cpu := time.Now(), cpuTime(os.Getpid())
-		sink, err := store.Create(raft.SnapshotVersionMax, index, 1, members, 1, transport)
-		must(c.t, err)
-		cost.bytes, err = from.Snapshot().WriteTo(sink)
-		must(c.t, err)
-		must(c.t, sink.Close())
+		cost.bytes, err = from.Snapshot().WriteTo(io.MultiWriter(state, checksum))
+		must(c.t, errors.Join(err, state.Sync(), state.Close()))
 		cost.took, cost.cpu = time.Since(started), cpuTime(os.Getpid())-cpu
+		meta, err := json.Marshal(map[string]any{
+			"Version": 1, "ID": id, "Term": 1, "Index": index, "Size": cost.bytes, "CRC": checksum.Sum(nil),
+			"Configuration": map[string]any{"Servers": members}, "ConfigurationIndex": 1,
+		})
+		must(c.t, err)
+		must(c.t, os.WriteFile(filepath.Join(dir, "meta.json"), meta, 0o600))
 	}
 	return cost
 }
