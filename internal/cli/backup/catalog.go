@@ -26,6 +26,9 @@ import (
 // requestTimeout limits the wait for the coordinators, which may be electing a leader.
 const requestTimeout = 20 * time.Second
 
+// retryDelay is short, since the coordinators remember only the IDs of the latest requests.
+const retryDelay = 100 * time.Millisecond
+
 // request sends a request to the coordinators' leader, and retries while there is none.
 func request[T any](ctx context.Context, s *site, subject string, msg any) (*T, error) {
 	b, err := wire.Encode(msg)
@@ -34,7 +37,7 @@ func request[T any](ctx context.Context, s *site, subject string, msg any) (*T, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	for range tasks.Poll(ctx, 100*time.Millisecond) {
+	for range tasks.Poll(ctx, retryDelay) {
 		raw, err := s.bus.Request(ctx, subject, b)
 		if err == nil {
 			reply := new(T)
@@ -225,7 +228,8 @@ func (s *site) change(ctx context.Context, cmd catalog.Command) (uint64, error) 
 	return r.Version, nil
 }
 
-// commit is change with the whole reply.
+// commit is change with the whole reply. It retries while the coordinators are busy or elect a leader, as they will be
+// at some time during a long restore. The request ID keeps a change from being applied twice.
 func (s *site) commit(ctx context.Context, cmd catalog.Command) (*wire.Reply, error) {
 	cmd.RequestID = "restore-" + rand.Text()
 	b, err := catalog.EncodeCommand(cmd)
@@ -234,9 +238,14 @@ func (s *site) commit(ctx context.Context, cmd catalog.Command) (*wire.Reply, er
 	}
 	control := &wire.Control{RequestID: cmd.RequestID, Command: b, Reads: catalog.LogVersion, Author: restoreAuthor}
 	control.Signature = s.hubKey.Sign(control.Signed())
-	r, err := request[wire.Reply](ctx, s, wire.SubjectControl, control)
-	if err != nil {
-		return nil, err
+	for deadline := time.Now().Add(requestTimeout); ; {
+		r, err := request[wire.Reply](ctx, s, wire.SubjectControl, control)
+		if err != nil {
+			return nil, err
+		}
+		isTransient := r.Code == api.CodeOverloaded || r.Code == api.CodeUnavailable
+		if !isTransient || time.Now().After(deadline) || !tasks.Sleep(ctx, retryDelay) {
+			return r, cmd.ReplyError(r.Code, r.Message)
+		}
 	}
-	return r, cmd.ReplyError(r.Code, r.Message)
 }

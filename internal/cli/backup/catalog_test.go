@@ -284,3 +284,24 @@ func TestInvalidFunctionDoesNotSlowARestore(t *testing.T) {
 		t.Errorf("the targets are %v", *targets)
 	}
 }
+
+func TestRestoreRetriesWhileTheCoordinatorsAreBusy(t *testing.T) {
+	s, bus := newCoordinator(t)
+	failures := []error{api.ErrOverloaded, api.ErrUnavailable}
+	var ids []string
+	bus.onCommand = func(cmd *catalog.Command) (err error) {
+		ids = append(ids, cmd.RequestID)
+		if len(failures) > 0 {
+			err, failures = failures[0], failures[1:]
+		}
+		return err
+	}
+	mustDeploy(t, s, withVersions("f", 1, 2))
+	if got := mustRead(t, s); len(got) != 1 || len(got[0].Versions) != 2 || ids[0] != ids[2] {
+		t.Errorf("restored %+v with the requests %q", got, ids)
+	}
+	ids, failures = nil, []error{api.ErrInvalid}
+	if _, err := s.change(t.Context(), catalog.Command{Kind: catalog.PutTenant, Tenant: "u"}); err == nil || len(ids) != 1 {
+		t.Errorf("an invalid command was sent %d times: %v", len(ids), err)
+	}
+}
