@@ -131,7 +131,7 @@ func New(cfg Config, deps Deps) *Cache {
 		heldLog: rate.Sometimes{Interval: time.Minute}, savedChanged: make(chan struct{}, 1),
 	}
 	c.settings.Store(&map[string]string{})
-	c.file = newFile(cfg.Dir, deps.Log, c.snapshot, func() { tasks.Notify(c.savedChanged) })
+	c.file = newFile(cfg.Dir, deps.Log, c.encode, func() { tasks.Notify(c.savedChanged) })
 	if cfg.Site != "" {
 		c.file.promptBytes = promptAtSite
 	}

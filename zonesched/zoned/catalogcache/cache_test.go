@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"strings"
@@ -55,9 +56,9 @@ func TestFileIsNotWrittenForEachChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := newCache(t, nil)
 		writes, release, write := 0, make(chan struct{}), c.file.write
-		c.file.write = func(path string, b []byte) error {
+		c.file.write = func(path string, b func(io.Writer) error) error {
 			writes++
-			<-release
+			defer func() { <-release }()
 			return write(path, b)
 		}
 		group := tasks.NewGroup()

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -21,7 +22,8 @@ import (
 // without settings that matter: see catalog.RunsFrom.
 const fileVersion = catalog.LogVersion
 
-// snapshot is the content of the file. Its version is the lowest one whose schedulers can run its functions.
+// snapshot is the content of the file, as Index.encode writes it. Its version is the lowest one whose schedulers can
+// run its functions.
 type snapshot struct {
 	Version   int                      `json:"version"`
 	Functions []api.Function           `json:"functions"`
@@ -46,8 +48,8 @@ const promptAtSite = 256 << 10
 type file struct {
 	path    string
 	log     *slog.Logger
-	content func() snapshot
-	write   func(path string, b []byte) error
+	content func(io.Writer) (bytes int, err error)
+	write   func(path string, content func(io.Writer) error) error
 	dirty   chan struct{} // has one entry while the file may be out of date
 	journal *journal
 	// isCurrent: the content has not changed since the last write. Shares, the shared model and the tenants of other
@@ -57,9 +59,9 @@ type file struct {
 	bytes, promptBytes int
 }
 
-func newFile(dir string, log *slog.Logger, content func() snapshot, saved func()) *file {
+func newFile(dir string, log *slog.Logger, content func(io.Writer) (int, error), saved func()) *file {
 	return &file{
-		path: filepath.Join(dir, "catalog.json"), log: log, content: content, write: durable.Write,
+		path: filepath.Join(dir, "catalog.json"), log: log, content: content, write: durable.Stream,
 		dirty:   make(chan struct{}, 1),
 		journal: &journal{path: filepath.Join(dir, "access.jsonl"), urgent: make(chan struct{}, 1), advanced: saved},
 	}
@@ -141,11 +143,10 @@ func (f *file) save() error {
 	if wasCurrent {
 		return nil
 	}
-	b, err := json.Marshal(f.content())
-	if err == nil {
-		f.bytes = len(b)
-		err = f.write(f.path, b)
-	}
+	err := f.write(f.path, func(w io.Writer) (err error) {
+		f.bytes, err = f.content(w)
+		return err
+	})
 	if err != nil {
 		f.noteChange()
 	}

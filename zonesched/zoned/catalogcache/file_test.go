@@ -2,6 +2,7 @@ package catalogcache
 
 import (
 	"errors"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,7 +16,7 @@ func TestFileIsWrittenOnlyForItsContent(t *testing.T) {
 		s := newSite(t)
 		writes, write := make(chan struct{}, 100), s.file.write
 		failures := make(chan error, 1)
-		s.file.write = func(path string, b []byte) error {
+		s.file.write = func(path string, b func(io.Writer) error) error {
 			if len(failures) > 0 {
 				return <-failures
 			}

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"slices"
@@ -116,7 +117,7 @@ func (h *hub) start(dir string) *Cache {
 		Leads: func() bool { return false }, Linked: func(context.Context) error { return nil },
 	})
 	write := c.file.write
-	c.file.write = func(path string, b []byte) error {
+	c.file.write = func(path string, b func(io.Writer) error) error {
 		if !tasks.Sleep(group.Ctx, time.Second) { // so stopping it is a crash
 			return context.Canceled
 		}

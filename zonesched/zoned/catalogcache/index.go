@@ -153,30 +153,6 @@ func (x *Index) publish(id string, p *api.Published) (withdrawn []string) {
 	return withdrawn
 }
 
-// snapshot returns the content in the format of the file.
-func (x *Index) snapshot() snapshot {
-	s := snapshot{Version: 1, Functions: x.Functions(""), Published: map[string]api.Published{},
-		Policy: *x.settings.Load(), Resources: x.Resources("", "")}
-	for i := range s.Functions {
-		if p := x.Published(s.Functions[i].ID()); !p.Empty() {
-			s.Published[s.Functions[i].ID()] = p
-			if p.Controls.Private {
-				s.Version = catalog.PrivateVersion
-			}
-		}
-	}
-	for f := range allVersions(s.Functions, s.Published) {
-		s.Version = max(s.Version, catalog.RunsFrom(f))
-		if f.HasZonePattern() {
-			s.Version = max(s.Version, catalog.PatternVersion)
-		}
-	}
-	for i := range s.Resources {
-		s.Version = max(s.Version, catalog.ResourceVersion(&s.Resources[i]))
-	}
-	return s
-}
-
 // allVersions yields functions, and then the published versions and the stable ones of rollouts in any order.
 func allVersions(functions []api.Function, published map[string]api.Published) iter.Seq[*api.Function] {
 	return func(yield func(*api.Function) bool) {
