@@ -28,6 +28,9 @@ type accessSources struct {
 // accessPlan is what a restore does about accounts, tokens and issuers. It never grants what was denied later.
 type accessPlan struct {
 	write savedResources
+	// late has the keys of revoked tokens that nobody here accepts. They are written after the functions: they may have
+	// filled the catalog beyond its limits, which only tokens can do.
+	late map[string]bool
 	// gone are the tenants of which nothing is restored: they were deleted before the backup, or since.
 	gone map[string]bool
 	// spared are those of them that are suspended instead, because the cluster has data that may be a new tenant's.
@@ -46,7 +49,7 @@ func (in *accessSources) known(key string) api.Resource {
 }
 
 func planAccess(in *accessSources) *accessPlan {
-	p := &accessPlan{write: savedResources{}, gone: map[string]bool{}, now: in.now}
+	p := &accessPlan{write: savedResources{}, gone: map[string]bool{}, late: map[string]bool{}, now: in.now}
 	all := savedResources{}
 	for _, from := range []savedResources{in.zones, in.cluster, in.saved} {
 		maps.Copy(all, from)
@@ -71,6 +74,9 @@ func planAccess(in *accessSources) *accessPlan {
 		case reflect.DeepEqual(r, old):
 			p.same++
 		default:
+			known := in.known(key)
+			isAccepted := known.Token != nil && !denies(&known)
+			p.late[key] = r.Token != nil && denies(&r) && !isAccepted
 			if p.write[key] = r; exists && r.Account != nil {
 				p.others = append(p.others, describe(&old))
 			}

@@ -155,8 +155,9 @@ func (all sites) write(
 ) (*Summary, error) {
 	s := newSummary(&savedCatalog{Functions: plan.functions, Policy: plan.policy, Resources: plan.resources}, all)
 	s.countAccess(plan.access.write)
-	access, joined := maps.Clone(plan.access.write), maps.Clone(plan.access.write)
-	maps.DeleteFunc(access, func(_ string, r api.Resource) bool { return r.Kind.IsFleet() })
+	access, late, joined := maps.Clone(plan.access.write), maps.Clone(plan.access.write), maps.Clone(plan.access.write)
+	maps.DeleteFunc(access, func(key string, r api.Resource) bool { return r.Kind.IsFleet() || plan.access.late[key] })
+	maps.DeleteFunc(late, func(key string, _ api.Resource) bool { return !plan.access.late[key] })
 	maps.DeleteFunc(joined, func(_ string, r api.Resource) bool { return r.Site == nil })
 	if err := all.hub().setRevocations(ctx, plan.access.write, progress); err != nil {
 		return nil, err
@@ -185,6 +186,9 @@ func (all sites) write(
 		if _, err := all.hub().change(ctx, catalog.Command{Kind: catalog.PutPolicy, Policy: plan.policy}); err != nil {
 			return nil, fmt.Errorf("policy settings: %w", err)
 		}
+	}
+	if err := all.hub().setAccess(ctx, late, progress); err != nil {
+		return nil, err
 	}
 	if err := all.hub().setAccess(ctx, joined, progress); err != nil {
 		return nil, err
