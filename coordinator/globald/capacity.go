@@ -84,7 +84,7 @@ func capacityRemarks(used, limits catalog.Usage, raised bool) (remarks []wire.Re
 	const remove = "Delete unused functions and published versions, or start a second cluster for new tenants."
 	check(used.Versions, limits.Versions, "function versions", remove)
 	check(used.Bytes, limits.Bytes, "bytes of settings", remove)
-	check(used.Names, limits.Names, "names", "Deleted names and revoked tokens still count. Start a second cluster "+
-		"for new tenants, or restore a backup into an empty cluster, which drops deleted names.")
+	check(used.Names, limits.Names, "names", "Deleted names and revoked tokens still count. Use earlier names again, "+
+		"and start a second cluster for new tenants.")
 	return remarks
 }

@@ -2304,7 +2304,7 @@ paths:
         - name: offset
           in: query
           description: Skip this many tenants. The order follows the load, so it can change between two pages.
-          schema: {type: integer, minimum: 1}
+          schema: {type: integer, minimum: 0}
         - name: search
           in: query
           description: Only tenants whose name contains this text, in any case.

@@ -99,7 +99,7 @@ function highest(stats, search, minutes) {
   const column = statistics(minutes).find(c => `-${c.name}` === currentView()[1].sort);
   if (!column) return [];
   const value = (/** @type {string} */ id) => Number(column.value({stats: stats.get(id)}));
-  return [...stats.keys()].filter(Boolean).filter(id => id.includes(search.toLowerCase()))
+  return [...stats.keys()].filter(Boolean).filter(id => id.toLowerCase().includes(search.toLowerCase()))
     .sort((a, b) => value(b) - value(a)).slice(0, pageSize);
 }
 

@@ -104,7 +104,8 @@ func matching(functions iter.Seq2[string, *api.Function], q url.Values) iter.Seq
 	}
 	return func(yield func(listed) bool) {
 		for id, f := range functions {
-			found := strings.Contains(id, search) || strings.Contains(strings.ToLower(f.Model), search)
+			found := strings.Contains(strings.ToLower(id), search) ||
+				strings.Contains(strings.ToLower(f.Model), search)
 			inApp := appTenant == "" || f.Tenant == appTenant && f.App == app
 			named := len(names) == 0 || names[id] || names[f.Name]
 			if id > after && found && inApp && named && !yield(listed{id, f}) {

@@ -3,8 +3,11 @@ package manage
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -99,6 +102,7 @@ func TestListOfTenantsHasPages(t *testing.T) {
 		"limit=30000":                          "[b a1 a2 a3] 0 []",
 		"limit=2&accounts=true":                "[b a1] 2 [a1]",
 		"limit=2&offset=1&accounts=true":       "[a1 a2] 1 [a1 a2]",
+		"offset=0&limit=1":                     "[b] 3 []",
 		"offset=9":                             "[] 0 []",
 		"search=A&limit=1":                     "[a1] 2 []",
 		"state=active":                         "[b a1 a3] 0 []",
@@ -140,4 +144,13 @@ func TestZonesAreAskedIfTheTenantsDoNotFitIntoAMessage(t *testing.T) {
 	w := d.do("GET", "/v1/tenants", opToken, "")
 	d.want(w, 200, `"running":2`)
 	d.want(w, 200, `"missing":["coordinator"]`)
+}
+
+func TestSearchFindsNamesWithCapitals(t *testing.T) {
+	functions := maps.All(map[string]*api.Function{"acme/OrderService": {Tenant: "acme", Name: "OrderService"}})
+	for _, text := range []string{"OrderService", "order"} {
+		if found := slices.Collect(matching(functions, url.Values{"search": {text}})); len(found) != 1 {
+			t.Errorf("%s finds %v", text, found)
+		}
+	}
 }

@@ -25,6 +25,9 @@ type tenantPage struct {
 func (a *accounts) tenants(r *http.Request, _ gateway.Caller) (any, error) {
 	limit, limitErr := httpio.CountParam(r, "limit", 100, math.MaxInt)
 	offset, offsetErr := httpio.CountParam(r, "offset", 0, math.MaxInt)
+	if r.URL.Query().Get("offset") == "0" { // the first page; other counts begin at 1
+		offsetErr = nil
+	}
 	withAccounts, err := httpio.BoolParam(r, "accounts")
 	if err := errors.Join(limitErr, offsetErr, err); err != nil {
 		return nil, err
