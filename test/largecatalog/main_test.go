@@ -29,7 +29,7 @@ var (
 	parentDir    = flag.String("dir", "/var/tmp", "directory on a real disk, for data and logs")
 	distinctCode = flag.Bool("distinct-code", false, "store an artifact for each function, instead of each tenant")
 	lastVersion  = flag.Uint64("last-version", 100, "newest version of the functions that have three; at least 4")
-	idleTime     = flag.Duration("idle", 30*time.Second, "how long to measure an idle leader")
+	idleTime     = flag.Duration("idle", 130*time.Second, "how long to measure an idle leader; Go collects garbage every 2m")
 
 	serversDir = flag.String("servers", "", "for the tests' own use: run NATS and etcd in this directory")
 )
