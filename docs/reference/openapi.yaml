@@ -5238,6 +5238,9 @@ components:
         unisolated_on_request:
           $ref: '#/components/schemas/VersionList'
           description: Those deployed with the isolation `process`.
+        shared_by_tenants:
+          $ref: '#/components/schemas/VersionList'
+          description: Those with AWS Lambda's `TenancyConfig`, which has no effect.
         restrictions: {$ref: '#/components/schemas/RestrictionsHealth'}
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
         pending: {type: array, items: {$ref: '#/components/schemas/PendingFunction'}, maxItems: 1000}

@@ -86,6 +86,11 @@ func TestFindings(t *testing.T) {
 			"WARNING  function t/f:1, t/g:4: runs without isolation", "SKIPPED  3 more versions without isolation",
 			"NOTE     function t/h:2: runs without isolation, as requested",
 		}, 1},
+		{"Lambda's tenant isolation", func(g []gatewayResponse) {
+			shared := api.Function{Tenant: "t", Name: "f", Version: 1}
+			shared.Kept = map[string]string{"TenancyConfig": `{"TenantIsolationMode":"PER_TENANT"}`}
+			g[b].Report.AddUnisolated([]*api.Function{&shared, {Tenant: "t", Name: "e", Version: 1}})
+		}, nil, []string{"WARNING  function t/f:1: has AWS Lambda's TenancyConfig"}, 1},
 		{"S3 stores without proxies", func(g []gatewayResponse) {
 			g[b].Report.S3 = []report.S3{
 				{Version: "t/f:1", Store: "a", Nodes: 2}, {Version: "t/g:1", Store: "b", Nodes: 2, Proxies: 1},

@@ -176,6 +176,15 @@ func (c *checker) tokens() {
 
 // isolation reports the versions that run without isolation in a zone.
 func (c *checker) isolation(r *report.Report) {
+	for _, name := range r.SharedByTenants.Names {
+		c.add(severityWarning, "function "+name,
+			"has AWS Lambda's TenancyConfig, but the calls of all its tenants share sandboxes",
+			"One tenant can see what another has left in memory or in /tmp. Create one function for each, and "+
+				"delete this one.")
+	}
+	if more := r.SharedByTenants.More; more > 0 {
+		c.skipped("%d more versions with AWS Lambda's TenancyConfig.", more)
+	}
 	if r.Restrictions != nil && r.Restrictions.Isolates {
 		return
 	}

@@ -19,11 +19,12 @@ type function struct {
 	properties any
 }
 
-// translatedProperties are those that need no note of their own: they are translated, or do not change what runs.
+// translatedProperties are those that are not listed as ignored: they are translated, have a note of their
+// own, or do not change what runs.
 var translatedProperties = []string{
 	"FunctionName", "CodeUri", "Handler", "Runtime", "PackageType", "ImageUri", "Layers", "MemorySize", "Timeout",
 	"ReservedConcurrentExecutions", "ProvisionedConcurrencyConfig", "EventInvokeConfig", "Environment", "Events",
-	"FunctionUrlConfig", "Policies", "Description", "Tags", "Architectures",
+	"FunctionUrlConfig", "Policies", "Description", "Tags", "Architectures", "TenancyConfig",
 }
 
 func (f *function) get(path ...string) any { return at(f.properties, path...) }
@@ -36,6 +37,9 @@ func (f *function) translate() {
 	f.setLimits()
 	f.setEvents()
 	f.setVariables()
+	if f.get("TenancyConfig") != nil {
+		f.notef(access, "TenancyConfig left out: the calls of all its tenants share sandboxes. Deploy one function for each")
+	}
 	rest := otherKeys(f.properties, translatedProperties...)
 	if !f.setCalls() {
 		rest = append(rest, "Policies")

@@ -59,6 +59,8 @@ type Report struct {
 	// for that. UnisolatedOnRequest are those with the isolation "process".
 	Unisolated          VersionList `json:"unisolated,omitzero"`
 	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
+	// SharedByTenants are the newest and published versions with AWS Lambda's TenancyConfig, which has no effect.
+	SharedByTenants VersionList `json:"shared_by_tenants,omitzero"`
 	// Restrictions is nil from releases without restrictions of nodes.
 	Restrictions *Restrictions `json:"restrictions,omitempty"`
 	// S3 has the newest and the published versions that have an S3 store and may run in the zone.
@@ -134,21 +136,26 @@ func (r *Report) AddS3(versions []*api.Function, nodes []zoneview.Node) {
 	}
 }
 
-// AddUnisolated adds the versions that run without isolation.
+// AddUnisolated adds the versions that run without isolation, or without the one that their owner has asked for.
 func (r *Report) AddUnisolated(versions []*api.Function) {
 	list := func(onRequest bool) VersionList {
-		listed, more := firstVersions(versions, func(f *api.Function) bool {
+		return listVersions(versions, func(f *api.Function) bool {
 			unisolated, requested := f.Unisolated(f.Runtime)
 			return unisolated && requested == onRequest
 		})
-		out := VersionList{More: more}
-		for _, f := range listed {
-			out.Names = append(out.Names, fmt.Sprintf("%s:%d", f.ID(), f.Version))
-		}
-		return out
 	}
 	r.Unisolated = list(false)
 	r.UnisolatedOnRequest = list(true)
+	r.SharedByTenants = listVersions(versions, func(f *api.Function) bool { return f.Kept["TenancyConfig"] != "" })
+}
+
+func listVersions(versions []*api.Function, match func(*api.Function) bool) VersionList {
+	listed, more := firstVersions(versions, match)
+	out := VersionList{More: more}
+	for _, f := range listed {
+		out.Names = append(out.Names, fmt.Sprintf("%s:%d", f.ID(), f.Version))
+	}
+	return out
 }
 
 // Etcd is an etcd server of the configuration.

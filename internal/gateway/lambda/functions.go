@@ -88,6 +88,10 @@ func (fs *functions) create(r *request) (any, error) {
 	if s.Runtime == nil {
 		return nil, fmt.Errorf("%w: no Runtime: want for example provided.al2023", api.ErrInvalid)
 	}
+	if hasValue(s.TenancyConfig) { // functions that already have it keep it, so that they can be updated
+		return nil, fmt.Errorf("%w: TenancyConfig is not supported, since the calls of all your tenants would share "+
+			"sandboxes. Create one function for each of them instead", api.ErrInvalid)
+	}
 	if err := s.apply(&f); err != nil {
 		return nil, err
 	}

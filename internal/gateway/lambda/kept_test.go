@@ -4,6 +4,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -27,7 +28,6 @@ func TestLambdaGivesSettingsBack(t *testing.T) {
 		LoggingConfig: &types.LoggingConfig{LogFormat: types.LogFormatJson, LogGroup: aws.String("/x"),
 			ApplicationLogLevel: types.ApplicationLogLevelInfo, SystemLogLevel: types.SystemLogLevelWarn},
 		SnapStart:     &types.SnapStart{ApplyOn: types.SnapStartApplyOnPublishedVersions},
-		TenancyConfig: &types.TenancyConfig{TenantIsolationMode: types.TenantIsolationModePerTenant},
 		TracingConfig: &types.TracingConfig{Mode: types.TracingModeActive},
 		VpcConfig:     &types.VpcConfig{SecurityGroupIds: []string{"sg-1"}, SubnetIds: []string{}},
 	}
@@ -51,7 +51,6 @@ func TestLambdaGivesSettingsBack(t *testing.T) {
 		"LoggingConfig":    {got.LoggingConfig, in.LoggingConfig},
 		"SnapStart":        {got.SnapStart.ApplyOn, in.SnapStart.ApplyOn},
 		"SourceKMSKeyArn":  {out.Code.SourceKMSKeyArn, arn},
-		"TenancyConfig":    {got.TenancyConfig, in.TenancyConfig},
 		"TracingConfig":    {got.TracingConfig.Mode, in.TracingConfig.Mode},
 		"VpcConfig":        {got.VpcConfig.SecurityGroupIds, in.VpcConfig.SecurityGroupIds},
 	} {
@@ -93,7 +92,7 @@ func TestLambdaGivesSettingsBack(t *testing.T) {
 		t.Errorf("after the update: %+v", got)
 	}
 	left := slices.Sorted(maps.Keys(d.z.deployed["acme/g"].Kept))
-	if want := []string{"LoggingConfig", "SourceKMSKeyArn", "TenancyConfig", "TracingConfig"}; !slices.Equal(left, want) {
+	if want := []string{"LoggingConfig", "SourceKMSKeyArn", "TracingConfig"}; !slices.Equal(left, want) {
 		t.Errorf("stored %v, want %v", left, want)
 	}
 	if !maps.Equal(before, stored) {
@@ -125,5 +124,32 @@ func TestLambdaStoresNoUsualSettings(t *testing.T) {
 	got, err := c.GetFunction(t.Context(), &sdk.GetFunctionInput{FunctionName: aws.String("g")})
 	if err != nil || got.Configuration.TracingConfig != nil || got.Configuration.KMSKeyArn != nil {
 		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestTenantIsolationIsRejectedOnlyForNewFunctions(t *testing.T) {
+	d := newFixture(t, "on")
+	c := d.sdk("acme-key", acmeToken)
+	in := sdk.CreateFunctionInput{
+		FunctionName: aws.String("g"), Role: aws.String("r"), Runtime: types.RuntimeProvidedal2023,
+		Code:          &types.FunctionCode{ZipFile: packed(t, map[string]string{"bootstrap": "#!/bin/sh"})},
+		TenancyConfig: &types.TenancyConfig{TenantIsolationMode: types.TenantIsolationModePerTenant},
+	}
+	if _, err := c.CreateFunction(t.Context(), &in); err == nil || !strings.Contains(err.Error(), "one function for each") {
+		t.Fatalf("want a rejection with the alternative: %v", err)
+	}
+	in.TenancyConfig = nil
+	if _, err := c.CreateFunction(t.Context(), &in); err != nil {
+		t.Fatal(err)
+	}
+	earlier := d.z.deployed["acme/g"] // as an earlier release has stored it
+	earlier.Kept = map[string]string{"TenancyConfig": `{"TenantIsolationMode":"PER_TENANT"}`}
+	d.z.deployed["acme/g"] = earlier
+	d.z.put(earlier)
+	updated, err := c.UpdateFunctionConfiguration(t.Context(), &sdk.UpdateFunctionConfigurationInput{
+		FunctionName: in.FunctionName, Description: aws.String("new"),
+	})
+	if err != nil || updated.TenancyConfig == nil {
+		t.Errorf("an update gives %+v: %v", updated, err)
 	}
 }
