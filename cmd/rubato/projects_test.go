@@ -91,10 +91,15 @@ func TestAzureCustomHandlers(t *testing.T) {
 	expectPage(t, "GET payloads/api/items/newest", "", "200 text/plain; charset=utf-8 the newest")
 	expectPage(t, "DELETE payloads/api/items/7", "", "404 ")
 	expectPage(t, "GET payloads/api/items/7?fail=1", "", "500 ")
+	deployProject(t, "payloads", dir, "--env", "AzureWebJobs.newest.Disabled=true")
+	expectPage(t, "GET payloads/api/items/newest", "", `["/item", "GET"`)
 
 	writeSources(t, dir, map[string]string{"host.json": fmt.Sprintf(host, true)})
 	deployProject(t, "forwarded", dir)
 	expectPage(t, "GET forwarded/api/items/7", "", "200 text/plain plain /api/items/7")
+	deployProject(t, "forwarded", dir, "--public", "--env", "AzureWebJobs.item.Disabled=true")
+	expectPage(t, "GET forwarded/api/items/7", "", "404 ")
+	expectPage(t, "GET forwarded/api/items/newest", "", "200 text/plain plain /api/items/newest")
 }
 
 func TestProcfileStartsAProgramOfPip(t *testing.T) {

@@ -44,7 +44,43 @@ type azureFunction struct {
 	// Defaults are the values of route parameters that a path leaves out.
 	Defaults map[string]string `json:"defaults"`
 
-	order string // see setRoute
+	order    string // see setRoute
+	template string // of its route, with the prefix
+}
+
+// Forwarded is a function of a custom handler that gets requests unchanged.
+type Forwarded struct {
+	Name string
+	// Routes are values of api.Extras.Routes for its HTTP trigger, if it has one.
+	Routes []string
+	// Enabled: it has an HTTP trigger, and its function.json does not disable it.
+	Enabled bool
+}
+
+// forwardedFunctions lists all functions of a project, given those with an enabled HTTP trigger.
+func forwardedFunctions(names map[string]*zip.File, prefix string, enabled []azureFunction) (all []Forwarded) {
+	for _, file := range azureFunctionFiles(names) {
+		f := Forwarded{Name: path.Dir(NameOf(file))}
+		f.Enabled = slices.ContainsFunc(enabled, func(e azureFunction) bool { return e.Name == f.Name })
+		trigger, _ := new(Artifact).azureFunction(file, prefix, true) // a disabled one may be invalid
+		if trigger != nil {
+			f.Routes = trigger.routes()
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+func (h *azureHost) prefix() string { return *cmp.Or(h.Extensions.HTTP.RoutePrefix, new("api")) }
+
+// azureFunctionFiles returns each function's function.json, in order of name.
+func azureFunctionFiles(names map[string]*zip.File) (files []*zip.File) {
+	for _, name := range slices.Sorted(maps.Keys(names)) {
+		if ok, _ := path.Match("*/function.json", name); ok { // the pattern is valid
+			files = append(files, names[name])
+		}
+	}
+	return files
 }
 
 // azure reads a custom handler of Azure Functions: host.json, and a function.json in the directory of each function.
@@ -81,6 +117,9 @@ func (a *Artifact) azure(names map[string]*zip.File) error {
 	}
 	if mcp || host.CustomHandler.EnableForwardingHTTPRequest || host.CustomHandler.EnableProxyingHTTPRequest {
 		a.Command = command
+		if !mcp {
+			a.Forwarded = forwardedFunctions(names, host.prefix(), functions)
+		}
 		return nil
 	}
 	settings, err := json.Marshal(map[string]any{"command": command, "functions": functions})
@@ -144,17 +183,10 @@ func azureArgument(argument string) string {
 
 // azureFunctions returns the functions with an HTTP trigger, in the order in which their routes are tried.
 func (a *Artifact) azureFunctions(names map[string]*zip.File, host *azureHost) (all []azureFunction, err error) {
-	prefix := "api"
-	if p := host.Extensions.HTTP.RoutePrefix; p != nil {
-		prefix = *p
-	}
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if ok, _ := path.Match("*/function.json", name); !ok { // the pattern is valid
-			continue
-		}
-		f, err := a.azureFunction(names[name], prefix)
+	for _, file := range azureFunctionFiles(names) {
+		f, err := a.azureFunction(file, host.prefix(), false)
 		if err != nil {
-			return nil, fmt.Errorf("%w: %s: %w", ErrUnclear, name, err)
+			return nil, fmt.Errorf("%w: %s: %w", ErrUnclear, NameOf(file), err)
 		}
 		if f != nil {
 			all = append(all, *f)
@@ -164,8 +196,9 @@ func (a *Artifact) azureFunctions(names map[string]*zip.File, host *azureHost) (
 	return all, nil
 }
 
-// azureFunction reads a function.json. It returns nil for a function that does not run.
-func (a *Artifact) azureFunction(file *zip.File, prefix string) (*azureFunction, error) {
+// azureFunction reads a function.json. It returns nil for a function without an HTTP trigger, and unless evenDisabled
+// is set, for a disabled one.
+func (a *Artifact) azureFunction(file *zip.File, prefix string, evenDisabled bool) (*azureFunction, error) {
 	var doc struct {
 		Disabled any // a boolean, or the name of a setting
 		Bindings []struct {
@@ -178,7 +211,7 @@ func (a *Artifact) azureFunction(file *zip.File, prefix string) (*azureFunction,
 	if err == nil {
 		err = decodeJSON(text, &doc)
 	}
-	if err != nil || doc.Disabled == true {
+	if err != nil || (doc.Disabled == true && !evenDisabled) {
 		return nil, err
 	}
 	f := &azureFunction{Name: path.Dir(NameOf(file))}

@@ -1,9 +1,13 @@
 package pack
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // routeParameter is a parameter in a route template of ASP.NET: {name}, {*name}, {name:int}, {name?} or {name=default}.
@@ -22,6 +26,7 @@ const routeNumber = `-?[0-9]+(?:\.[0-9]+)?`
 // a slash at the end, and ignores case. As in ASP.NET, the order puts literal segments first, then parameters with a
 // constraint, then others, and catch-all parameters last.
 func (f *azureFunction) setRoute(template string) error {
+	f.template = template
 	f.Defaults = map[string]string{}
 	seen := map[string]bool{}
 	for segment := range strings.FieldsFuncSeq(template, func(r rune) bool { return r == '/' }) {
@@ -58,4 +63,43 @@ func (f *azureFunction) setRoute(template string) error {
 		f.Pattern, f.order = f.Pattern+pattern, f.order+rank
 	}
 	return nil
+}
+
+// routes translates the template and the methods into values of api.Extras.Routes. Those know no constraints, and
+// their case matters. So each path is also listed in lower case.
+func (f *azureFunction) routes() (routes []string) {
+	methods := f.Methods
+	if len(methods) == 0 {
+		methods = []string{api.AnyMethod}
+	}
+	for _, path := range routePaths(f.template) {
+		for _, method := range methods {
+			method = strings.ToUpper(method)
+			routes = append(routes, method+" "+path, method+" "+strings.ToLower(path))
+		}
+	}
+	slices.Sort(routes)
+	return slices.DeleteFunc(slices.Compact(routes), func(route string) bool { return api.CheckRoute(route) != nil })
+}
+
+// routePaths returns the path of a template, and those without its optional segments.
+func routePaths(template string) (paths []string) {
+	path := ""
+	for i, segment := range strings.FieldsFunc(template, func(r rune) bool { return r == '/' }) {
+		p := routeParameter.FindStringSubmatch(segment)
+		isWhole := p != nil && p[0] == segment
+		if isWhole && p[1]+p[4] != "" {
+			paths = append(paths, cmp.Or(path, "/"))
+		} else {
+			paths = nil // only the last segments can be left out
+		}
+		switch {
+		case isWhole && p[1] != "":
+			segment = fmt.Sprintf("{p%d+}", i)
+		case p != nil, api.CheckRoute("GET /"+segment) != nil:
+			segment = fmt.Sprintf("{p%d}", i)
+		}
+		path += "/" + segment
+	}
+	return append(paths, cmp.Or(path, "/"))
 }

@@ -53,6 +53,8 @@ type Artifact struct {
 	Missing string
 	// Stateful names the feature that fails unless all calls reach one process; empty if none is known.
 	Stateful string
+	// Forwarded has all functions of an Azure custom handler that gets requests unchanged, unless it is an MCP server.
+	Forwarded []Forwarded
 	// MemoryMB and Concurrency are defaults that suit the content; 0 if it has none.
 	MemoryMB, Concurrency int
 

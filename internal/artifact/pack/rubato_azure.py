@@ -45,9 +45,15 @@ def start_handler(command: str) -> int:
         time.sleep(CONNECT_INTERVAL_SECONDS)
 
 
+def is_disabled(name: str) -> bool:
+    """Reads the setting of Azure that turns a function off. On Linux it may have '_' in place of '.'."""
+    keys = (f"azurewebjobs.{name}.disabled".lower(), f"azurewebjobs_{name}_disabled".lower())
+    return any(key.lower() in keys and value.lower() in ("true", "1") for key, value in os.environ.items())
+
+
 def route(method: str, path: str) -> tuple[dict[str, Any], dict[str, str]] | None:
     """Returns the function for a request, and the parameters of its route."""
-    for function in SETTINGS["functions"]:
+    for function in ENABLED:
         found = re.fullmatch(function["pattern"], path.rstrip("/"), re.IGNORECASE)
         if found and method in map(str.upper, function["methods"] or [method]):
             return function, {**function["defaults"], **{k: v for k, v in found.groupdict().items() if v}}
@@ -143,3 +149,4 @@ def application(env: dict[str, Any], start_response: Callable[..., Any]) -> list
 with open(os.path.join(os.path.dirname(__file__), "rubato_azure.json"), encoding="utf-8") as file:
     SETTINGS = json.load(file)
 PORT = start_handler(SETTINGS["command"])
+ENABLED = [function for function in SETTINGS["functions"] if not is_disabled(function["name"])]

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/image"
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/cli/compile"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
@@ -66,7 +67,8 @@ type Build struct {
 	// keepsNames is nil unless esbuild has run. See namedKeepNames.
 	keepsNames   *bool
 	dependencies dependencies
-	stateful     string // see pack.Artifact
+	stateful     string           // see pack.Artifact
+	forwarded    []pack.Forwarded // likewise
 }
 
 // New checks a patch, and reads its files of variables. An example needs no name.
@@ -165,6 +167,7 @@ func (b *Build) Resolve(previous *api.Function) (api.Function, error) {
 	b.addInstalled(&f)
 	b.setNodeEnv(&f)
 	b.storeBundling(previous, &f)
+	b.deriveRoutes(previous, &f)
 	b.warnIgnored(&f)
 	return f, nil
 }

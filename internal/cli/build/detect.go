@@ -122,6 +122,7 @@ func (b *Build) usePackage(f *api.Function, art *pack.Artifact) {
 	f.Package, f.Interpreter, f.Handler = api.PackageZip, art.Interpreter, art.Handler
 	f.Needs.Arch, f.MemoryMB, f.Concurrency = cmp.Or(f.Needs.Arch, art.Arch), art.MemoryMB, art.Concurrency
 	b.stateful = art.Stateful
+	b.forwarded = art.Forwarded
 	flags := "--runtime and --handler"
 	if f.Web != nil {
 		f.Web.Command, f.Env, flags = art.Command, art.Env, "--command"

@@ -1,0 +1,121 @@
+package build
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/base/httpevent"
+)
+
+// With request forwarding, an Azure custom handler serves its queue, timer and disabled functions at paths too. Azure
+// forwards only the requests of enabled HTTP triggers. Routes do the same for a public function here.
+
+// Entries of api.Extras.Named.
+const (
+	// namedDerived, followed by a hash of the routes, says that they are not the owner's. The hash reveals routes that
+	// were set later, without a deployment of code.
+	namedDerived = "derived-routes="
+	// namedNoRoutes says that the owner has asked for all requests, with --route "".
+	namedNoRoutes = "no-routes"
+)
+
+// noTriggerRoute stands for no route, since a function without any accepts all requests.
+const noTriggerRoute = "OPTIONS /no-enabled-http-trigger"
+
+func derivedMark(routes []string) string {
+	return namedDerived + strconv.FormatUint(api.Hash(strings.Join(routes, "\n")), 16)
+}
+
+// deriveRoutes gives f the routes of its enabled HTTP triggers, if it needs them and has none of its owner's.
+func (b *Build) deriveRoutes(previous, f *api.Function) {
+	inherits := previous != nil && !b.patch.Reset && !b.patch.Has("route")
+	wasDerived := inherits && slices.Contains(previous.Named, derivedMark(f.Routes))
+	if wasDerived {
+		f.Routes = nil
+	}
+	wantsAll := b.patch.Has("route") || inherits && slices.Contains(previous.Named, namedNoRoutes)
+	switch {
+	case len(b.forwarded) == 0 || len(f.Routes) > 0:
+	case wantsAll:
+		f.Named = append(f.Named, namedNoRoutes)
+	case f.IsPublic():
+		b.hideFunctions(f)
+	}
+	if wasDerived && len(f.Routes) == 0 {
+		b.notef(Info, "", "dropped the routes that were derived from Azure's HTTP triggers: all requests now pass")
+	}
+}
+
+// hideFunctions sets f's routes, if some of its Azure functions are not for visitors.
+func (b *Build) hideFunctions(f *api.Function) {
+	var routes, names []string
+	var hidden []pack.Forwarded
+	for _, function := range b.forwarded {
+		if function.Enabled && !isDisabled(function.Name, f.Env) {
+			routes = append(routes, function.Routes...)
+		} else {
+			hidden = append(hidden, function)
+			names = append(names, function.Name)
+		}
+	}
+	if len(hidden) == 0 {
+		return
+	}
+	routes = fitRoutes(routes)
+	if len(routes) <= api.MaxRoutes {
+		f.Routes = routes
+		f.Named = append(f.Named, derivedMark(routes))
+		b.notef(Info, "", "since %s must not be public, the function's URL accepts only these routes, also from "+
+			"schedules (override with --route): %s", strings.Join(names, ", "), strings.Join(routes, ", "))
+	}
+	for _, function := range hidden {
+		if isReachable(function, f.Routes) {
+			b.warnf("visitors can still reach %s: change the routes of the HTTP triggers, or name others with --route",
+				function.Name)
+		}
+	}
+}
+
+// fitRoutes returns at least one route, in order. If they are too many, it allows all methods.
+func fitRoutes(routes []string) []string {
+	if len(routes) == 0 {
+		return []string{noTriggerRoute}
+	}
+	for i := 0; i < len(routes) && len(routes) > api.MaxRoutes; i++ {
+		_, path := api.SplitRoute(routes[i])
+		routes[i] = api.AnyMethod + " " + path
+	}
+	slices.Sort(routes)
+	return slices.Compact(routes)
+}
+
+// isReachable reports whether routes accept a request of a function's trigger. Without an HTTP trigger, Azure's host
+// posts to the function's name.
+func isReachable(f pack.Forwarded, routes []string) bool {
+	requests := f.Routes
+	if len(requests) == 0 {
+		requests = []string{"POST /" + f.Name}
+	}
+	return slices.ContainsFunc(requests, func(request string) bool {
+		method, path := api.SplitRoute(request)
+		_, err := httpevent.Match(routes, method, path)
+		var otherMethods *httpevent.MethodError
+		return err == nil || method == api.AnyMethod && errors.As(err, &otherMethods)
+	})
+}
+
+// isDisabled reads the setting of Azure that turns a function off. On Linux it may have '_' in place of '.'.
+func isDisabled(name string, env map[string]string) bool {
+	for key, value := range env {
+		isSetting := strings.EqualFold(key, "AzureWebJobs."+name+".Disabled") ||
+			strings.EqualFold(key, "AzureWebJobs_"+name+"_Disabled")
+		if isSetting && (value == "1" || strings.EqualFold(value, "true")) {
+			return true
+		}
+	}
+	return false
+}
