@@ -66,6 +66,9 @@ func (v *urlRequest) requestHeader(r *http.Request) http.Header {
 	if isWorker(&v.fn) {
 		v.setWorkerHeaders(h)
 	}
+	if isAzure(&v.fn) {
+		v.dropAzureIdentity(h)
+	}
 	return h
 }
 

@@ -22,6 +22,18 @@ func TestVisitorsCannotWriteWhatWorkersTrust(t *testing.T) {
 		"cf-connecting-ip": peer, "x-real-ip": peer, "true-client-ip": peer, "cf-ipcountry": "",
 		"cf-access-authenticated-user-email": "", "cf-access-jwt-assertion": "signed",
 	}
+	public := &api.HTTP{Public: true}
+	payloads := api.Extras{Web: &api.Web{}, Interpreter: "python3", Handler: "rubato_azure.application", HTTP: public}
+	forwarding := api.Extras{Web: &api.Web{Command: "export FUNCTIONS_CUSTOMHANDLER_PORT=$PORT; exec ./h"}, HTTP: public}
+	login := []string{
+		"X-MS-CLIENT-PRINCIPAL: boss", "X_MS-Client_Principal_Name: boss", "X-MS-TOKEN-AAD-ID-TOKEN: boss",
+		"X-MS-Client-Request-Id: 7",
+	}
+	loggedIn := headers{"x-ms-client-principal": "boss", "x-ms-token-aad-id-token": "boss"}
+	anonymous := headers{
+		"x-ms-client-principal": "", "x_ms-client_principal_name": "", "x-ms-token-aad-id-token": "",
+		"x-ms-client-request-id": "7",
+	}
 	for _, c := range []struct {
 		name    string
 		fn      api.Extras
@@ -37,6 +49,11 @@ func TestVisitorsCannotWriteWhatWorkersTrust(t *testing.T) {
 		{"proxy", module, []string{peer}, claims, kept},
 		{"other proxy", module, []string{peer}, []string{"X-Forwarded-For: " + claim}, headers{"cf-connecting-ip": claim}},
 		{"other server", express, nil, claims, kept},
+		{"visitor of Azure's payloads", payloads, nil, login, anonymous},
+		{"visitor of a forwarding handler", forwarding, []string{"10.0.0.9"}, login, anonymous},
+		{"login proxy", forwarding, []string{peer}, login, loggedIn},
+		{"private Azure function", api.Extras{Web: forwarding.Web}, nil, login, loggedIn},
+		{"other public server", api.Extras{Web: express.Web, HTTP: public}, nil, login, loggedIn},
 		{"handler", api.Extras{Interpreter: "nodejs"}, nil, nil, headers{"cf-connecting-ip": ""}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

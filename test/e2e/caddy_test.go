@@ -61,6 +61,7 @@ func TestCompatCaddyGuide(t *testing.T) {
 		`-H 'X-Forwarded-Host: other' https://shop.example.org/ | tr -d '\\"'`, "X-Rubato-Remote-Addr:[127.0.0.77]",
 		"X-Forwarded-For:[127.0.0.77, 127.0.0.1]", "X-Forwarded-Proto:[https]", "X-Forwarded-Host:[shop.example.org]")
 	seen, failure := g.shell("curl -H 'CF-Connecting-IP: forged' -H 'cf-access-other: forged' -H 'X-Real-IP: forged' " +
+		"-H 'X-MS-CLIENT-PRINCIPAL-ID: forged' -H 'x-ms-client_principal: forged' -H 'X_MS_TOKEN_AAD: forged' " +
 		"-H 'True-Client-IP: forged' -H 'CF-Access-Token: {system.os}' https://shop.example.org/")
 	onlyToken := strings.Count(seen, "Cf-") == 1 && strings.Count(seen, "{system.os}") == 1
 	if failure != nil || strings.Contains(seen, "forged") || !onlyToken {
