@@ -6,7 +6,7 @@ import http from "node:http";
 import module from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
-import { install, lazyRequest, textOf } from "./lazy.mjs";
+import { install, lazyRequest, textOf, withWholeBody } from "./lazy.mjs";
 
 install();
 
@@ -50,6 +50,7 @@ const DECODED = /^(\s*(gzip|x-gzip|deflate|br)\s*(,|$))+$/i;
 const nodeFetch = globalThis.fetch;
 globalThis.fetch = async (input, init) => {
   const request = new Request(input, init);
+  if (withWholeBody.has(request)) request.headers.delete("content-length"); // it may be that of the unedited body
   if (request.headers.get("accept-encoding")?.includes("zstd")) { // only some versions decompress it
     request.headers.set("accept-encoding", "gzip, deflate, br");
   }
@@ -159,13 +160,20 @@ async function respond(to, response, signalOf) {
   if (typeof response?.status !== "number") throw new TypeError("the fetch handler did not return a Response");
   const fields = [];
   for (const [name, value] of response.headers) {
-    if (name !== "set-cookie" && !HOP_BY_HOP.has(name)) fields.push(name, value);
+    if (name !== "set-cookie" && name !== "content-length" && !HOP_BY_HOP.has(name)) fields.push(name, value);
   }
   for (const cookie of response.headers.getSetCookie()) fields.push("set-cookie", cookie);
-  const head = () => to.writeHead(response.status, response.statusText || undefined, fields);
+  const declared = response.headers.get("content-length");
+  const head = (length = declared) => {
+    if (length !== null) fields.push("content-length", length);
+    return to.writeHead(response.status, response.statusText || undefined, fields);
+  };
+  // A handler that edits a body often keeps its headers. Only a response that never has a body declares another one's.
   const whole = (body) => {
-    if (body && !response.headers.has("content-length")) fields.push("content-length", String(Buffer.byteLength(body)));
-    head().end(body);
+    const describesOther = to.req.method === "HEAD" || response.status === 304;
+    const needsNone = !body && declared === null;
+    const keepsDeclared = (describesOther && declared !== null) || needsNone;
+    head(keepsDeclared ? declared : String(body ? Buffer.byteLength(body) : 0)).end(body);
   };
   const text = textOf(response);
   if (text !== undefined) return whole(text.length > 0 ? Buffer.from(text) : undefined);

@@ -150,14 +150,24 @@ function lazyResponse(text, init, type) {
   return create(NativeResponse, new ResponseState({ text, status, headers }));
 }
 
+/** The requests whose body is no stream, so that fetch knows its length. @type {WeakSet<object>} */
+export const withWholeBody = new WeakSet();
+
 /** Replaces the global classes. Their prototypes, statics and subclasses stay the native ones. */
 export function install() {
   acceptLazy(NativeRequest, RequestState);
   acceptLazy(NativeResponse, ResponseState);
   globalThis.Request = new Proxy(NativeRequest, {
     construct(target, args, subclass) {
-      if (args[0] instanceof target) args[0] = Reflect.get(args[0], STATE)?.native() ?? args[0];
-      return Reflect.construct(target, args, subclass);
+      const [input, init] = args;
+      if (input instanceof target) args[0] = Reflect.get(input, STATE)?.native() ?? input;
+      if (init?.body instanceof ReadableStream && !init.duplex) { // of all runtimes, only Node.js asks for it
+        args[1] = new Proxy(init, { get: (options, name) => name === "duplex" ? "half" : options[name] });
+      }
+      const request = Reflect.construct(target, args, subclass);
+      const isWhole = init?.body ? !init.body[Symbol.asyncIterator] : withWholeBody.has(input);
+      if (isWhole) withWholeBody.add(request);
+      return request;
     },
   });
   /** @type {typeof Response} */

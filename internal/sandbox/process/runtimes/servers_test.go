@@ -360,6 +360,27 @@ func TestWorkersPassOnCompressedResponses(t *testing.T) {
 	}
 }
 
+func TestWorkersEditAndForwardBodies(t *testing.T) {
+	t.Parallel()
+	c := start(t, "nodejs", "worker.mjs").dial(t)
+	for _, page := range []string{"longer-than-before", "hi", ""} {
+		c.send("GET /edit?"+page, "")
+		c.expect("200 " + page)
+	}
+	c.send("POST /forward", "order", "Content-Length: 5")
+	c.expect("200 5")
+	c.send("POST /forward?edited", "order", "Content-Length: 5")
+	c.expect("200 7")
+	for request, length := range map[string]int64{"HEAD /edit?hi": 5, "GET /slow": 4} { // these keep their length
+		c.send(request, "")
+		method, _, _ := strings.Cut(request, " ")
+		r := c.head(method)
+		if _, err := io.ReadAll(r.Body); err != nil || r.ContentLength != length {
+			t.Errorf("%s: length %d, want %d: %v", request, r.ContentLength, length, err)
+		}
+	}
+}
+
 func TestWorkersRunOnNodeWithoutModuleDetection(t *testing.T) {
 	t.Parallel()
 	needtest.Programs(t, "node")

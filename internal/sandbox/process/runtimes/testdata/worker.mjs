@@ -29,6 +29,24 @@ export default {
         throw new Error("on purpose");
       case "/gzip":
         return new Response(gzipSync("hello"), { headers: { "content-encoding": "gzip" } });
+      case "/edit": { // it keeps the headers of "hello"
+        const response = await fetch(`http://127.0.0.1:${env.PORT}/`);
+        return new Response(url.search.slice(1), response);
+      }
+      case "/forward": {
+        const { method, headers } = request;
+        const count = `http://127.0.0.1:${env.PORT}/count`;
+        if (url.search) return fetch(new Request(count, { method, headers, body: url.search }));
+        return fetch(count, { method, headers, body: request.body });
+      }
+      case "/slow": {
+        const pull = async (/** @type {ReadableStreamDefaultController} */ body) => {
+          await setTimeout(20);
+          body.enqueue(half);
+          body.close();
+        };
+        return new Response(new ReadableStream({ pull }), { headers: { "content-length": "4" } });
+      }
       case "/proxy": {
         const response = await fetch(`http://127.0.0.1:${env.PORT}/gzip`, request);
         return url.search ? new Response(response.clone().body, response) : response;
