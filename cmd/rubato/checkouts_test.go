@@ -211,8 +211,13 @@ Resources:
 `, metadata, runtime, handler)
 }
 
-// Current frameworks need a newer Node.js than Debian has, so this test has its own cluster.
-func TestCompatCheckoutsDeploy(t *testing.T) {
+// modernCluster is a cluster whose node and shell have a newer Node.js than Debian, which current frameworks need.
+type modernCluster struct {
+	server string
+	env    []string
+}
+
+func startModernCluster(t *testing.T) *modernCluster {
 	needtest.Programs(t, "micromamba", "python3", "go", "curl")
 	tools, err := filepath.Abs("../../.cache/checkouts")
 	if err != nil {
@@ -222,33 +227,45 @@ func TestCompatCheckoutsDeploy(t *testing.T) {
 	if err != nil || free.Close() != nil {
 		t.Fatal(err)
 	}
-	server := "http://" + free.Addr().String()
-	env := append(os.Environ(), "PATH="+tools+"/bin:"+os.Getenv("PATH"), "TOOLS="+tools, "RUBATO_SERVER="+server,
-		"XDG_CACHE_HOME="+t.TempDir(), "GOCACHE="+goCache(t), "NUXT_TELEMETRY_DISABLED=1", "ASTRO_TELEMETRY_DISABLED=1")
-	shell := func(t *testing.T, dir, script string) *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), "bash", "-euc", script)
-		cmd.Dir, cmd.Env = dir, append(env, "RUBATO_TENANT="+strings.ToLower(filepath.Base(t.Name())))
-		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-		return cmd
-	}
-	sh := func(t *testing.T, dir, script string) string {
-		t.Helper()
-		out, err := shell(t, dir, script).CombinedOutput()
-		if t.Logf("$ %s\n%s", script, out); err != nil {
-			t.Fatal(err)
-		}
-		return string(out)
-	}
-	sh(t, ".", `[ -x "$TOOLS/bin/pnpm" ] || { micromamba create -qy -p "$TOOLS" -c conda-forge nodejs=24 uv
+	c := &modernCluster{server: "http://" + free.Addr().String()}
+	c.env = append(os.Environ(), "PATH="+tools+"/bin:"+os.Getenv("PATH"), "TOOLS="+tools, "RUBATO_SERVER="+c.server,
+		"XDG_CACHE_HOME="+t.TempDir(), "GOCACHE="+goCache(t), "NUXT_TELEMETRY_DISABLED=1", "ASTRO_TELEMETRY_DISABLED=1",
+		"WRANGLER_SEND_METRICS=false", "WRANGLER_HIDE_BANNER=true", "CLOUDFLARE_CF_FETCH_ENABLED=false")
+	c.sh(t, ".", `[ -x "$TOOLS/bin/pnpm" ] || { micromamba create -qy -p "$TOOLS" -c conda-forge nodejs=24 uv
 		npm install -g --prefix "$TOOLS" pnpm@10; }`)
-	up := shell(t, t.TempDir(),
+	up := c.shell(t, t.TempDir(),
 		"exec rubato up --data . --zones 1 --nodes 1 --schedulers 1 --listen "+free.Addr().String())
 	if err := up.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = up.Wait() }) // it was terminated
-	polltest.NoError(t, "a node", func() error { return shell(t, ".", "rubato nodes | grep nodejs").Run() })
+	polltest.NoError(t, "a node", func() error { return c.shell(t, ".", "rubato nodes | grep nodejs").Run() })
+	return c
+}
 
+// tenantOf gives each subtest a tenant of its own.
+func tenantOf(t *testing.T) string { return strings.ToLower(filepath.Base(t.Name())) }
+
+func (c *modernCluster) shell(t *testing.T, dir, script string) *exec.Cmd {
+	cmd := exec.CommandContext(t.Context(), "bash", "-euc", script)
+	cmd.Dir, cmd.Env = dir, append(c.env, "RUBATO_TENANT="+tenantOf(t))
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	return cmd
+}
+
+// sh runs a script that must succeed, and returns its output.
+func (c *modernCluster) sh(t *testing.T, dir, script string) string {
+	t.Helper()
+	out, err := c.shell(t, dir, script).CombinedOutput()
+	if t.Logf("$ %s\n%s", script, out); err != nil {
+		t.Fatal(err)
+	}
+	return string(out)
+}
+
+func TestCompatCheckoutsDeploy(t *testing.T) {
+	cluster := startModernCluster(t)
+	shell, sh := cluster.shell, cluster.sh
 	for name, c := range checkouts {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -83,6 +83,8 @@ var beside = [][3]string{
 	{"base/sketch", "api", "it makes an api.Sketch"},
 	{"base/keyring", "base/durable", "a lost key file would make all secrets unreadable"},
 	{"artifact/pack", "api", "it enforces the limits of artifacts"},
+	{"artifact/workerd", "api", "it recognizes a deployed Worker"},
+	{"artifact/workerd", "artifact/pack", "it reads the user's files with the same limits"},
 	{"base/profile", "api", "its errors are answers of daemons"},
 	{"broker/mqttbroker", "broker/spool", "it stores messages before it acknowledges them"},
 	{"testkit/etcdtest", "base/freeport", "an etcd that restarts needs the same port again"},

@@ -19,8 +19,8 @@ var Versioned = []*Setting{
 	{Key: "package", Field: "Package", Log: 2, Inherit: Detected},
 	{
 		Key: "runtime", Field: "Interpreter", Option: "Runtime", JSON: "interpreter", Log: 2, Inherit: Detected,
-		Help:    "process, wasm, python3 or nodejs (default: detected)",
-		Choices: []string{"process", "wasm", "python3", "nodejs"},
+		Help:    "process, wasm, python3 or nodejs; with --build, workerd for a Cloudflare Worker (default: detected)",
+		Choices: []string{"process", "wasm", "python3", "nodejs", "workerd"},
 	},
 	{
 		Key: "handler", Field: "Handler", Option: "Handler", Log: 2, Inherit: Detected,

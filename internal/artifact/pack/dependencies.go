@@ -2,8 +2,10 @@ package pack
 
 import (
 	"archive/zip"
+	"bytes"
 	"errors"
 	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -54,6 +56,22 @@ func OpenDependencies(dir string, links map[string]string) (d Dependencies, err 
 	err = errors.Join(err, a.rewrite(z))
 	d.Content, d.Stateful = a.Content, statefulLibrary(names)
 	return d, err
+}
+
+// Program returns a layer that has one executable, under this name.
+func Program(file, name string) ([]byte, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	var out bytes.Buffer
+	z := zip.NewWriter(&out)
+	if err := write(z, name, 0o755, f); err != nil {
+		return nil, err
+	}
+	err = z.Close()
+	return out.Bytes(), err
 }
 
 func hasFiles(dir string) (found bool) {

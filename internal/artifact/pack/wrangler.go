@@ -22,6 +22,20 @@ var harmlessInWrangler = []string{
 	"keep_vars", "usage_model",
 }
 
+// appliedOnWorkerd take effect with --runtime workerd, and otherwise not.
+var appliedOnWorkerd = []string{
+	"assets", "alias", "base_dir", "build", "define", "env", "find_additional_modules", "jsx_factory", "jsx_fragment",
+	"keep_names", "no_bundle", "preserve_file_names", "rules", "secrets", "tsconfig",
+}
+
+// AppliedOnWorkerd reports whether one of Wrangler.Others takes effect with --runtime workerd.
+func AppliedOnWorkerd(key string) bool { return slices.Contains(appliedOnWorkerd, key) }
+
+// HasWranglerFile reports whether a directory has the settings of a Cloudflare Worker.
+func HasWranglerFile(dir string) bool {
+	return slices.ContainsFunc(WranglerFiles, func(name string) bool { return Exists(filepath.Join(dir, name)) })
+}
+
 // Wrangler has the settings of a Worker.
 type Wrangler struct {
 	Name, Main string

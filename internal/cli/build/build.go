@@ -127,8 +127,12 @@ func (b *Build) Inherits() bool {
 // Inherits. If another version has replaced it, call Prepare again: it does nothing if that one passes on the same.
 func (b *Build) Prepare(ctx context.Context, previous *api.Function) error {
 	kind, _ := b.kind()
-	patch, install := b.given.Repeat(previous, kind), inheritedInstall(previous)
-	inherited := fmt.Sprint(patch.Repeated(), install, builds(patch) && isLegacy(previous))
+	patch, err := b.chooseWorkerd(ctx, b.given.Repeat(previous, kind), previous)
+	if err != nil {
+		return err
+	}
+	install := inheritedInstall(previous)
+	inherited := fmt.Sprint(patch.Repeated(), patch.Runtime, install, builds(patch) && isLegacy(previous))
 	if inherited == b.inherited {
 		return nil
 	}
@@ -142,7 +146,7 @@ func (b *Build) Prepare(ctx context.Context, previous *api.Function) error {
 	if err := b.findProject(install); err != nil {
 		return err
 	}
-	err := b.detect(ctx)
+	err = b.detect(ctx)
 	if errors.Is(err, cmdline.ErrUsage) && b.forget(ctx, setting.StartKeys) {
 		err = nil
 	}
@@ -151,6 +155,9 @@ func (b *Build) Prepare(ctx context.Context, previous *api.Function) error {
 	}
 	if err := b.packLayers(); err != nil {
 		return err
+	}
+	if b.built != nil && b.built.Workerd != nil {
+		return b.installWorkerd(ctx, previous)
 	}
 	return b.install(ctx, previous)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/artifact/workerd"
 	"github.com/rubato-faas/rubato/internal/cli/compile"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/cli/install"
@@ -39,7 +40,7 @@ func checkBuild(p *setting.Patch) error {
 func request(p *setting.Patch) compile.Request {
 	return compile.Request{
 		Dir: p.Path, Command: p.BuildCommand, Output: p.BuildOutput, Handler: p.Handler, Scripts: p.InstallScripts,
-		External: p.BuildExternal, Format: p.BuildFormat,
+		External: p.BuildExternal, Format: p.BuildFormat, Workerd: p.Runtime == workerd.Name,
 	}
 }
 
@@ -96,6 +97,10 @@ func (b *Build) source() *setting.Patch {
 	p, start := b.patch.Clone(), b.built.Start
 	p.Path = b.built.Path
 	switch isFunction := p.Has("web") && !p.Web; {
+	case b.built.Workerd != nil:
+		p.Runtime = ""
+		p.Web = true
+		p.Command = start.Command
 	case p.Handler != "":
 		p.Handler = cmp.Or(b.built.Handler, p.Handler)
 		p.Web = p.Web || start.Web && p.Handler == start.Handler

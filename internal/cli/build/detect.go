@@ -67,7 +67,7 @@ func (b *Build) detectPath(f *api.Function) ([]byte, error) {
 	interpreter, ok := pack.ParseRuntime(p.Runtime)
 	if !ok && p.Runtime != "" && p.Runtime != string(api.RuntimeProcess) {
 		if f.Runtime = api.RuntimeWasm; p.Runtime != string(f.Runtime) {
-			return nil, usage("runtime", "--runtime %s: want process, wasm, python3 or nodejs", p.Runtime)
+			return nil, usage("runtime", "--runtime %s: want process, wasm, python3, nodejs or workerd", p.Runtime)
 		}
 	}
 	art, err := open(f, p, interpreter, b.omit)

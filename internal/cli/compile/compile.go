@@ -1,6 +1,6 @@
-// Package compile builds a project for "rubato deploy --build": with its build script, with esbuild, with Go, or with
-// the user's command. It works on a copy of the sources in a cache directory, never writes to the project, and does not
-// contact a cluster. It runs the project's code. Any number of goroutines and processes can share a cache.
+// Package compile builds a project for "rubato deploy --build": with its build script, with esbuild, Wrangler or Go,
+// or with the user's command. It works on a copy of the sources in a cache directory, never writes to the project, and
+// does not contact a cluster. It runs the project's code. Any number of goroutines and processes can share a cache.
 package compile
 
 import (
@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/cli/install"
 )
 
 // timeout limits a build. Its programs are then terminated.
@@ -42,6 +43,8 @@ type Request struct {
 	// External are packages that stay out of a bundle. Format is the bundle's, if package.json is not to decide.
 	External []string
 	Format   string
+	// Workerd builds a Wrangler project for Cloudflare's runtime.
+	Workerd bool
 	// Scripts lets dependencies run code while they are installed.
 	Scripts bool
 	// Omit are files that the build does not get.
@@ -63,6 +66,8 @@ type Result struct {
 	Handler string
 	// Start is how the output starts, unless the user says so. If it is zero, the output has to tell.
 	Start Start
+	// Workerd is the runtime that the output needs in a layer. It is nil unless Request.Workerd is set.
+	Workerd *install.Workerd
 	// Warnings say what may not work as the project's author expects.
 	Warnings []string
 
@@ -95,6 +100,9 @@ var ErrNothing = errors.New(`nothing to build: want a "build" script in package.
 // choose returns the method for a project, or nil.
 func choose(r *Request) method {
 	node := readPackage(r.Dir)
+	if r.Workerd {
+		return &worker{script{node: node, command: r.Command}}
+	}
 	if r.Command != "" {
 		return &script{node: node, command: r.Command}
 	}

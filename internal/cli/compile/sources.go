@@ -113,7 +113,7 @@ const maxTextBytes = 4 << 20
 
 var (
 	// buildPrefixes begin the variables that tools read, although no source names them.
-	buildPrefixes = []string{"GO", "CGO_", "NODE_", "VITE_", "NUXT_", "NITRO_", "NEXT_", "PUBLIC_"}
+	buildPrefixes = []string{"GO", "CGO_", "NODE_", "VITE_", "NUXT_", "NITRO_", "NEXT_", "PUBLIC_", "CLOUDFLARE_ENV"}
 	// shellVariables change without meaning anything to a build.
 	shellVariables = []string{"PWD", "OLDPWD", "SHLVL"}
 )

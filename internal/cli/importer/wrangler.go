@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/artifact/workerd"
 	"github.com/rubato-faas/rubato/internal/cli/foreign"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 )
@@ -18,17 +20,22 @@ func (a *application) fromWrangler(name string, content []byte) error {
 	if err != nil {
 		return err
 	}
-	if w.Main == "" {
-		return errors.New("it has no main, and static sites are not supported")
+	isStatic := w.Main == ""
+	if isStatic && !slices.Contains(w.Others, "assets") {
+		return errors.New("it has neither main nor assets")
 	}
 	f := &entry{name: validName(cmp.Or(w.Name, filepath.Base(a.dir)), "function")}
 	f.set("path", ".")
 	f.set("build", true)
+	if isStatic { // any other Worker may be deployed already, and must stay on Node.js
+		f.set("runtime", workerd.Name)
+	}
 	env := map[string]string{}
 	for _, variable := range keys(w.Vars) {
 		switch text, isText := w.Vars[variable].(string); {
 		case !isText: // as text, false would be true
-			a.note(needed, "vars."+variable, "left out: variables are text here, so the code must parse it")
+			a.note(needed, "vars."+variable, "left out: variables are text here, so the code must parse it, or "+
+				"needs runtime: workerd")
 		case !variableRE.MatchString(variable) || strings.ContainsRune(text, 0) ||
 			api.CheckReservedEnv(api.RuntimeProcess, map[string]string{variable: ""}) != nil:
 			a.note(needed, "vars."+variable, "left out: it is invalid, or the runtime sets it")
@@ -49,7 +56,12 @@ func (a *application) fromWrangler(name string, content []byte) error {
 		}
 	}
 	for _, key := range w.Others {
-		a.note(needed, key, "Rubato has no such setting or service")
+		switch {
+		case !pack.AppliedOnWorkerd(key):
+			a.note(needed, key, "Rubato has no such setting or service")
+		case !isStatic:
+			a.note(needed, key, "it applies only with runtime: workerd (deploy --build --runtime workerd)")
+		}
 	}
 	return nil
 }

@@ -1,0 +1,81 @@
+package build
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/artifact/workerd"
+	"github.com/rubato-faas/rubato/internal/cli/install"
+	"github.com/rubato-faas/rubato/internal/setting"
+)
+
+// chooseWorkerd returns the patch with --runtime workerd if the deployed function runs on that, unless the user names a
+// runtime. A Worker that moved to Node.js without notice would lose its assets and some of its APIs.
+func (b *Build) chooseWorkerd(ctx context.Context, p *setting.Patch, previous *api.Function) (*setting.Patch, error) {
+	isNamed := b.given.Runtime == workerd.Name
+	if !isNamed {
+		stays, err := b.staysOnWorkerd(ctx, previous)
+		if err != nil || !stays {
+			return p, err
+		}
+	}
+	if conflict := workerdConflict(b.given); conflict != "" {
+		if isNamed {
+			return nil, usage("runtime", "--runtime workerd %s", conflict)
+		}
+		return nil, usage("runtime", "%s runs on workerd, which %s. To leave workerd, name another runtime, such as "+
+			"--runtime nodejs", b.name, conflict)
+	}
+	p = cmp.Or(p.Forget(setting.StartKeys), p) // they were for another runtime
+	p.Runtime = workerd.Name
+	return p, nil
+}
+
+func (b *Build) staysOnWorkerd(ctx context.Context, previous *api.Function) (bool, error) {
+	if b.given.Has("runtime") || b.given.Path == "" {
+		return false, nil
+	}
+	if previous != nil || !pack.HasWranglerFile(b.given.Path) {
+		return workerd.Runs(previous), nil
+	}
+	// With apply and --reset, there is no previous version although the function exists.
+	deployed, err := b.Deployed(ctx, b.name)
+	return workerd.Runs(deployed), err
+}
+
+// workerdConflict says what is wrong with a patch for workerd, or returns "".
+func workerdConflict(p *setting.Patch) string {
+	isFunction := p.Has("web") && !p.Web
+	switch {
+	case !builds(p):
+		return "needs --build (app.yaml: build: true) and the directory of a Wrangler project"
+	case p.Command != "" || p.Handler != "" || isFunction:
+		return "starts the Worker that Wrangler's settings name: remove --command, --handler and --web=false"
+	case p.BuildOutput != "" || p.BuildFormat != "" || len(p.BuildExternal) > 0:
+		return "lets Wrangler bundle the code: remove --build-output, --build-format and --build-external"
+	}
+	return ""
+}
+
+// installWorkerd gets the layer with the runtime. It takes the place of the project's dependencies, which Wrangler has
+// bundled.
+func (b *Build) installWorkerd(ctx context.Context, previous *api.Function) error {
+	arch, err := b.nodesArch(ctx, previous)
+	if err != nil {
+		return err
+	}
+	cache, err := install.UserCache()
+	if err != nil {
+		return err
+	}
+	layer, err := b.built.Workerd.Layer(ctx, arch, cache, b.Progress)
+	if err != nil {
+		return err
+	}
+	b.dependencies.target = install.Target{Arch: arch}
+	b.useLayer(layer, false, nil)
+	b.code.MemoryMB = workerd.MemoryMB
+	return nil
+}

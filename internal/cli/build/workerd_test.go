@@ -1,0 +1,70 @@
+package build
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/artifact/workerd"
+	"github.com/rubato-faas/rubato/internal/setting"
+)
+
+func TestChoiceOfWorkerdPersists(t *testing.T) {
+	project := t.TempDir()
+	if err := os.WriteFile(filepath.Join(project, "wrangler.toml"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	onWorkerd := &api.Function{Extras: api.Extras{Package: api.PackageZip, Web: &api.Web{Command: workerd.Command}}}
+	onNode := &api.Function{Extras: api.Extras{Package: api.PackageZip, Web: &api.Web{}, Interpreter: "nodejs",
+		Handler: "index.js", Named: []string{"handler", "web"}}}
+	byHand := &api.Function{Extras: api.Extras{Package: api.PackageZip, Web: &api.Web{Command: "./workerd serve a"}}}
+	for _, c := range []struct {
+		deployed    *api.Function
+		flags, want string
+	}{
+		{nil, "build=true", "runtime= handler="},
+		{onNode, "build=true", "runtime= handler=index.js"},
+		{onNode, "build=true reset=true", "runtime= handler="},
+		{byHand, "", "runtime= handler="},
+		{onNode, "build=true runtime=workerd", "runtime=workerd handler="},
+		{onWorkerd, "build=true", "runtime=workerd handler="},
+		{onWorkerd, "build=true reset=true", "runtime=workerd handler="},
+		{onWorkerd, "apply build=true", "runtime=workerd handler="},
+		{onNode, "apply build=true", "runtime= handler="},
+		{onWorkerd, "build=true runtime=nodejs", "runtime=nodejs handler="},
+		{onWorkerd, "", "f runs on workerd, which needs --build"},
+		{onWorkerd, "reset=true", "f runs on workerd, which needs --build"},
+		{onWorkerd, "build=true handler=a.js", "f runs on workerd, which starts the Worker"},
+		{nil, "runtime=workerd", "--runtime workerd needs --build"},
+		{nil, "runtime=workerd build=true build-output=dist", "--runtime workerd lets Wrangler bundle"},
+	} {
+		var p setting.Patch
+		flags, isApply := strings.CutPrefix(c.flags, "apply ")
+		for _, flag := range append(strings.Fields(flags), "path="+project) {
+			key, value, _ := strings.Cut(flag, "=")
+			if err := p.Parse(key, value); err != nil {
+				t.Fatal(err)
+			}
+		}
+		b, err := New("f", &p, Deps{Deployed: func(context.Context, string) (*api.Function, error) {
+			return c.deployed, nil
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		previous := c.deployed
+		if !b.Inherits() || isApply {
+			previous = nil
+		}
+		chosen, err := b.chooseWorkerd(t.Context(), b.given.Repeat(previous, api.PackageZip), previous)
+		if err != nil && !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %s", c.flags, err, c.want)
+		}
+		if err == nil && "runtime="+chosen.Runtime+" handler="+chosen.Handler != c.want {
+			t.Errorf("%s: got runtime %q and handler %q, want %s", c.flags, chosen.Runtime, chosen.Handler, c.want)
+		}
+	}
+}
