@@ -105,10 +105,7 @@ func (a *Artifact) azure(names map[string]*zip.File) error {
 	if err != nil {
 		return err
 	}
-	if names["local.settings.json"] != nil {
-		a.replace("local.settings.json", nil) // it has secrets
-		a.warn("local.settings.json is not deployed, as on Azure: set variables with --env or --env-file")
-	}
+	a.omitLocalSettings(names)
 	a.Guessed = "an Azure Functions custom handler: " + host.CustomHandler.Description.DefaultExecutablePath
 	mcp := host.ConfigurationProfile == "mcp-custom-handler" // it implies forwarding, and a function for all paths
 	if len(functions) == 0 && !mcp {
@@ -127,6 +124,14 @@ func (a *Artifact) azure(names map[string]*zip.File) error {
 	a.replace("rubato_azure.py", azureAdapter)
 	a.Interpreter, a.Handler = Python, "rubato_azure.application"
 	return err
+}
+
+func (a *Artifact) omitLocalSettings(names map[string]*zip.File) {
+	if names["local.settings.json"] != nil {
+		a.replace("local.settings.json", nil) // it has secrets
+		a.warnConfidential()
+		a.warn("local.settings.json is not deployed, as on Azure: set variables with --env or --env-file")
+	}
 }
 
 // azureCommand returns the shell command that starts the handler on the port in PORT.

@@ -42,20 +42,24 @@ var (
 const maxKeyBytes = 32 << 10
 
 // warnConfidential names the files in a zip that probably hold secrets. They stay, since the function may need them.
+// It replaces its earlier warning, so call it again after a file is removed.
 func (a *Artifact) warnConfidential() {
+	const warning = "uploading files that may hold secrets"
+	a.Warnings = slices.DeleteFunc(a.Warnings, func(w string) bool { return strings.HasPrefix(w, warning) })
 	z, err := openZip(a.Content)
 	if err != nil { // no zip, or the caller reports it
 		return
 	}
 	var found []string
 	for _, f := range z.File {
-		if isConfidential(f) {
+		_, isReplaced := a.replaced[NameOf(f)]
+		if !isReplaced && isConfidential(f) {
 			found = append(found, NameOf(f))
 		}
 	}
 	if len(found) > 0 {
-		a.warn("uploading files that may hold secrets, and are stored unencrypted: %s. List them in %s, and use "+
-			"rubato secret set", Abridged(found), ignoreFile)
+		a.warn(warning+", and are stored unencrypted: %s. List them in %s, and use rubato secret set",
+			Abridged(found), ignoreFile)
 	}
 }
 

@@ -55,6 +55,8 @@ type Artifact struct {
 	Stateful string
 	// Forwarded has all functions of an Azure custom handler that gets requests unchanged, unless it is an MCP server.
 	Forwarded []Forwarded
+	// Timers are those of an Azure application for Node.js.
+	Timers []Timer
 	// MemoryMB and Concurrency are defaults that suit the content; 0 if it has none.
 	MemoryMB, Concurrency int
 

@@ -83,7 +83,7 @@ func TestProjectsRunOrSayWhatToDo(t *testing.T) {
 		{"Azure as generated", with(azure, files{"host.json": azureHost("", "")}), "", "set customHandler.description"},
 		{"Azure for Windows", with(azure, files{"host.json": azureHost("a.exe", ""), "a.exe": "MZ"}), "", "for Linux"},
 		{"Azure with a language worker", files{"host.json": "{}", "package.json": `{"scripts": {"start": "func start"}}`},
-			"", "only the custom handlers"},
+			"", "only custom handlers"},
 	} {
 		a, err := pack.OpenServer(folder(t, c.files), "")
 		runs, tells := "", fmt.Sprint(err)

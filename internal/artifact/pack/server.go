@@ -96,7 +96,8 @@ func (a *Artifact) detectServer(z *zip.Reader) (err error) {
 func (a *Artifact) findServer(names map[string]*zip.File) error {
 	kinds := []func(map[string]*zip.File) error{a.openLambda, a.declared}
 	if names[Bootstrap] == nil {
-		kinds = append(kinds, a.application, a.django, a.built, a.packagedApplication, a.importedOpenLambda)
+		kinds = append(kinds, a.application, a.django, a.built, a.packagedApplication, a.importedOpenLambda,
+			a.azureNode)
 	}
 	for _, detect := range kinds {
 		if err := detect(names); err != nil || a.Command != "" || a.Handler != "" {
@@ -106,9 +107,13 @@ func (a *Artifact) findServer(names map[string]*zip.File) error {
 	switch {
 	case names[Bootstrap] != nil:
 		return nil
+	case names["host.json"] != nil && names["function_app.py"] != nil:
+		return fmt.Errorf("%w: Azure Functions' programming model for Python is not supported. Deploy a WSGI or ASGI "+
+			"application with --web --handler MODULE.NAME, or use a custom handler", ErrUnclear)
 	case names["host.json"] != nil:
-		return fmt.Errorf("%w: Rubato runs only the custom handlers of Azure Functions, and host.json has no "+
-			"customHandler. To run a web server, use --command", ErrUnclear)
+		return cmp.Or(checkJSON(names["package.json"]), fmt.Errorf("%w: of Azure Functions, Rubato runs only custom "+
+			"handlers (customHandler in host.json), and applications for Node.js with @azure/functions 4 (main in "+
+			"package.json). To run a web server, use --command", ErrUnclear))
 	}
 	return cmp.Or(checkJSON(names["package.json"]), ErrNoServer) // it may have named the server
 }

@@ -69,6 +69,7 @@ type Build struct {
 	dependencies dependencies
 	stateful     string           // see pack.Artifact
 	forwarded    []pack.Forwarded // likewise
+	timers       []pack.Timer     // likewise
 }
 
 // New checks a patch, and reads its files of variables. An example needs no name.
@@ -175,6 +176,7 @@ func (b *Build) Resolve(previous *api.Function) (api.Function, error) {
 	b.setNodeEnv(&f)
 	b.storeBundling(previous, &f)
 	b.deriveRoutes(previous, &f)
+	b.adviseTimers(&f)
 	b.warnIgnored(&f)
 	return f, nil
 }

@@ -123,6 +123,7 @@ func (b *Build) usePackage(f *api.Function, art *pack.Artifact) {
 	f.Needs.Arch, f.MemoryMB, f.Concurrency = cmp.Or(f.Needs.Arch, art.Arch), art.MemoryMB, art.Concurrency
 	b.stateful = art.Stateful
 	b.forwarded = art.Forwarded
+	b.timers = art.Timers
 	flags := "--runtime and --handler"
 	if f.Web != nil {
 		f.Web.Command, f.Env, flags = art.Command, art.Env, "--command"

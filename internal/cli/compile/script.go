@@ -167,6 +167,9 @@ func builtStart(project string) Start {
 			if art, err := pack.OpenServer(filepath.Join(project, file), ""); err == nil && art.Handler != "" {
 				return Start{Handler: file, Web: true}
 			}
+			if pack.IsAzureMain(project, file) { // package pack adds what starts it
+				return Start{}
+			}
 			return Start{Command: "node " + file}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/artifact/workerd"
 )
 
 // maxBytes limits a file. A larger one counts as missing.
@@ -62,6 +63,9 @@ func ignoredHooks(dir string, f *api.Function) string {
 	var p struct{ Scripts map[string]string }
 	if json.Unmarshal(read(dir, "package.json"), &p) != nil || f.Web == nil ||
 		strings.HasPrefix(f.Web.Command, "npm ") {
+		return ""
+	}
+	if f.Handler == pack.AzureNodeHandler || workerd.Runs(f) { // their hooks prepare the maker's emulator
 		return ""
 	}
 	keys := slices.DeleteFunc([]string{"prestart", "prestart:prod", "heroku-postbuild"}, func(key string) bool {
