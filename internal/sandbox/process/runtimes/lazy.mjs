@@ -165,16 +165,24 @@ export function install() {
         args[1] = new Proxy(init, { get: (options, name) => name === "duplex" ? "half" : options[name] });
       }
       const request = Reflect.construct(target, args, subclass);
-      const isWhole = init?.body ? !init.body[Symbol.asyncIterator] : withWholeBody.has(input);
+      const isWhole = init?.body || init?.body === "" ? !init.body[Symbol.asyncIterator] : withWholeBody.has(input);
       if (isWhole) withWholeBody.add(request);
       return request;
     },
   });
   /** @type {typeof Response} */
   const proxy = new Proxy(NativeResponse, {
-    construct: (target, args, subclass) =>
-      subclass === proxy && lazyResponse(args[0], args[1], "text/plain;charset=UTF-8") ||
-      Reflect.construct(target, args, subclass),
+    construct(target, args, subclass) {
+      const [body, init] = args;
+      const lazy = subclass === proxy && lazyResponse(body, init, "text/plain;charset=UTF-8");
+      if (lazy) return lazy;
+      const response = Reflect.construct(target, args, subclass);
+      // A Blob of several parts is sent as a stream, which would keep the length of an unedited body.
+      if (body instanceof Blob && body.size > 0 && response.headers.has("content-length")) {
+        response.headers.set("content-length", String(body.size));
+      }
+      return response;
+    },
   });
   globalThis.Response = proxy;
   NativeRequest.prototype.constructor = globalThis.Request;

@@ -367,6 +367,10 @@ func TestWorkersEditAndForwardBodies(t *testing.T) {
 		c.send("GET /edit?"+page, "")
 		c.expect("200 " + page)
 	}
+	c.send("GET /edit?blob", "")
+	c.expect("200 two parts")
+	c.send("POST /forward?empty", "order", "Content-Length: 5")
+	c.expect("200 0")
 	c.send("POST /forward", "order", "Content-Length: 5")
 	c.expect("200 5")
 	c.send("POST /forward?edited", "order", "Content-Length: 5")

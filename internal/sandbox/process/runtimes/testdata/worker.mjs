@@ -31,11 +31,13 @@ export default {
         return new Response(gzipSync("hello"), { headers: { "content-encoding": "gzip" } });
       case "/edit": { // it keeps the headers of "hello"
         const response = await fetch(`http://127.0.0.1:${env.PORT}/`);
+        if (url.search === "?blob") return new Response(new Blob(["two ", "parts"]), response);
         return new Response(url.search.slice(1), response);
       }
       case "/forward": {
         const { method, headers } = request;
         const count = `http://127.0.0.1:${env.PORT}/count`;
+        if (url.search === "?empty") return fetch(count, { method, headers, body: "" });
         if (url.search) return fetch(new Request(count, { method, headers, body: url.search }));
         return fetch(count, { method, headers, body: request.body });
       }
