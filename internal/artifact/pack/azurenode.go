@@ -62,11 +62,30 @@ func globRegexp(glob string) *regexp.Regexp {
 	return pattern
 }
 
-// IsAzureMain reports whether a file of the project in dir registers Azure functions, and so starts no server.
-func IsAzureMain(dir, file string) bool {
+// azureMainIn is azureMain for a directory, which must also have a host.json.
+func azureMainIn(dir string) *regexp.Regexp {
+	if !Exists(filepath.Join(dir, "host.json")) {
+		return nil
+	}
 	text, _ := ReadFile(filepath.Join(dir, "package.json"), maxSourceBytes) // without one, it is no such project
 	_, main := azureMain(AsUTF8(text))
-	return main != nil && main.MatchString(file) && Exists(filepath.Join(dir, "host.json"))
+	return main
+}
+
+// IsAzureApplication reports whether a directory has an application of the model v4, whatever else it may be.
+func IsAzureApplication(dir string) bool { return azureMainIn(dir) != nil }
+
+// serverRE matches code that may start a web server.
+var serverRE = regexp.MustCompile(`\.listen\(|\bPORT\b`)
+
+// IsAzureMain reports whether a file of the project in dir registers Azure functions, and starts no server.
+func IsAzureMain(dir, file string) bool {
+	main := azureMainIn(dir)
+	if main == nil || !main.MatchString(file) {
+		return false
+	}
+	text, _ := ReadFile(filepath.Join(dir, file), maxSourceBytes) // the caller has found it
+	return !serverRE.Match(text)
 }
 
 // azureNode reads an application of Azure's Node.js model v4. Its functions are known only once its code runs.

@@ -59,3 +59,20 @@ func TestAzureNodeModelIsDetectedLast(t *testing.T) {
 		}
 	}
 }
+
+func TestBuiltServerIsNoAzureMain(t *testing.T) {
+	const manifest = `{"main": "index.js", "dependencies": {"@azure/functions": "^4"}%s}`
+	for name, c := range map[string]struct {
+		scripts, code string
+		want          bool
+	}{
+		"functions":        {"", "app.get('a', f)", true},
+		"also a server":    {"", "onAzure ? app.get('a', f) : server.listen(80)", false},
+		"own start script": {`, "scripts": {"start": "node ."}`, "app.get('a', f)", false},
+	} {
+		dir := folder(t, files{"host.json": "{}", "package.json": fmt.Sprintf(manifest, c.scripts), "index.js": c.code})
+		if got := pack.IsAzureMain(dir, "index.js"); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -39,7 +39,9 @@ func (b *Build) deriveRoutes(previous, f *api.Function) {
 	}
 	wantsAll := b.patch.Has("route") || inherits && slices.Contains(previous.Named, namedNoRoutes)
 	switch {
-	case len(b.forwarded) == 0 || len(f.Routes) > 0:
+	case len(b.forwarded) == 0:
+	case len(f.Routes) > 0:
+		b.warnReachable(f)
 	case wantsAll:
 		f.Named = append(f.Named, namedNoRoutes)
 	case f.IsPublic():
@@ -53,16 +55,14 @@ func (b *Build) deriveRoutes(previous, f *api.Function) {
 // hideFunctions sets f's routes, if some of its Azure functions are not for visitors.
 func (b *Build) hideFunctions(f *api.Function) {
 	var routes, names []string
-	var hidden []pack.Forwarded
 	for _, function := range b.forwarded {
-		if function.Enabled && !isDisabled(function.Name, f.Env) {
+		if isForVisitors(function, f.Env) {
 			routes = append(routes, function.Routes...)
 		} else {
-			hidden = append(hidden, function)
 			names = append(names, function.Name)
 		}
 	}
-	if len(hidden) == 0 {
+	if len(names) == 0 {
 		return
 	}
 	routes = fitRoutes(routes)
@@ -72,8 +72,17 @@ func (b *Build) hideFunctions(f *api.Function) {
 		b.notef(Info, "", "since %s must not be public, the function's URL accepts only these routes, also from "+
 			"schedules (override with --route): %s", strings.Join(names, ", "), strings.Join(routes, ", "))
 	}
-	for _, function := range hidden {
-		if isReachable(function, f.Routes) {
+	b.warnReachable(f)
+}
+
+func isForVisitors(function pack.Forwarded, env map[string]string) bool {
+	return function.Enabled && !isDisabled(function.Name, env)
+}
+
+// warnReachable names the functions that are not for visitors, but that f's routes accept.
+func (b *Build) warnReachable(f *api.Function) {
+	for _, function := range b.forwarded {
+		if f.IsPublic() && !isForVisitors(function, f.Env) && isReachable(function, f.Routes) {
 			b.warnf("visitors can still reach %s: change the routes of the HTTP triggers, or name others with --route",
 				function.Name)
 		}

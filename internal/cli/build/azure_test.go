@@ -90,14 +90,21 @@ func TestDeployWarnsOfRoutesThatHideNothing(t *testing.T) {
 		functions map[string]string
 		routes    int
 		warns     bool
+		own       string
 	}{
-		"apart":       {map[string]string{"item": trigger("items/{id:int}"), "off": trigger("purge")}, 1, false},
-		"overlapping": {map[string]string{"item": trigger("items/{id:int}"), "off": trigger("items/purge")}, 1, true},
-		"many":        {many, 80, false},
+		"apart":       {map[string]string{"item": trigger("items/{id:int}"), "off": trigger("purge")}, 1, false, ""},
+		"overlapping": {map[string]string{"item": trigger("items/{id:int}"), "off": trigger("items/purge")}, 1, true, ""},
+		"many":        {many, 80, false, ""},
+		"own, open":   {map[string]string{"off": trigger("purge")}, 1, true, "GET /api/purge"},
+		"own, closed": {map[string]string{"off": trigger("purge")}, 1, false, "GET /api/other"},
 	} {
-		b := prepared(t, new(int), map[string]string{
+		flags := map[string]string{
 			"path": azureProject(t, "", c.functions), "public": "true", "env": "AzureWebJobs.off.Disabled=1",
-		})
+		}
+		if c.own != "" {
+			flags["route"] = c.own
+		}
+		b := prepared(t, new(int), flags)
 		warns := false
 		b.Notify = func(n Note) { warns = warns || strings.Contains(n.Text, "can still reach") }
 		if f, err := b.Resolve(nil); err != nil || len(f.Routes) != c.routes || warns != c.warns {

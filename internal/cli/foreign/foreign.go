@@ -21,7 +21,9 @@ const maxBytes = 1 << 20
 
 // Ignored returns a warning for each file in dir with settings that the version lacks.
 func Ignored(dir string, f *api.Function) []string {
-	all := []string{ignoredByWorker(dir, f), ignoredProcesses(dir), ignoredHooks(dir, f), ignoredServerless(dir)}
+	all := []string{
+		ignoredByWorker(dir, f), ignoredProcesses(dir), ignoredHooks(dir, f), ignoredServerless(dir), ignoredAzure(dir, f),
+	}
 	return slices.DeleteFunc(all, func(warning string) bool { return warning == "" })
 }
 
@@ -73,6 +75,15 @@ func ignoredHooks(dir string, f *api.Function) string {
 	})
 	return warning("package.json", keys, "Run that before you deploy, or make it part of --command or of the build "+
 		"script")
+}
+
+// ignoredAzure is for an application that also exports a Lambda handler, which takes precedence.
+func ignoredAzure(dir string, f *api.Function) string {
+	if f.Web != nil || !pack.IsAzureApplication(dir) {
+		return ""
+	}
+	return "this is also an application of Azure Functions, but it runs as a Lambda handler, so its routes and keys " +
+		"are not checked: to apply them, deploy with --web"
 }
 
 func ignoredServerless(dir string) string {

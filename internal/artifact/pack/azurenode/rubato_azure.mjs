@@ -120,6 +120,8 @@ export default {
     const f = timers.get(name);
     if (!f && isDisabled(name)) return;
     if (!f) throw new Error(`there is no timer ${name}: want one of [${[...timers.keys()].join(", ")}]`);
-    await f.invoke({ data: { json: JSON.stringify({ Schedule: { AdjustForDST: true }, IsPastDue: false }) } });
+    // Azure also gives a timer no ScheduleStatus if it does not monitor that timer.
+    const timer = { Schedule: { AdjustForDST: true }, ScheduleStatus: null, IsPastDue: false };
+    await f.invoke({ data: { json: JSON.stringify(timer) } });
   },
 };

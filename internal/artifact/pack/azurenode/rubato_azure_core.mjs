@@ -164,7 +164,10 @@ export async function load(files) {
   for (const file of files) await import(pathToFileURL(path.resolve(file)).href);
   const hookData = {}; // appStart and appTerminate share it
   await runHooks("appStart", { hookData, appHookData, functionAppDirectory: process.cwd() });
-  if (functions.size === 0) throw new Error(`${files.join(", ")}: no function is registered with @azure/functions 4`);
+  if (functions.size === 0) {
+    throw new Error(`${files.join(", ")}: no function is registered with @azure/functions 4. To run a web server, ` +
+      `deploy with --command "node ${files[0]}"`);
+  }
   const capabilities = await model.getCapabilities?.({});
   return {
     functions: [...functions],
