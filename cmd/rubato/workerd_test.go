@@ -153,7 +153,7 @@ func checkHonoWorker(t *testing.T, c *modernCluster, dir string) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	if err := conn.WriteMessage(websocket.TextMessage, []byte("hi")); err != nil {
 		t.Fatal(err)
 	}

@@ -79,7 +79,7 @@ func (u *upload) code() string {
 var variableRE = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
 // line returns a line of the list of bindings. rubato-workerd.sh keeps one that begins with #default unless the
-// function has a variable of that name.
+// function has a variable of that name. For one that begins with #required, it needs that variable.
 func (b binding) line() string {
 	var value string
 	switch b.Type {
@@ -89,6 +89,11 @@ func (b binding) line() string {
 		value = "json = " + quote(string(b.JSON))
 	case bindingAssets:
 		value = `service = (name = "front", entrypoint = "assets")`
+	case bindingSecret:
+		if variableRE.MatchString(b.Name) {
+			return "        #required " + b.Name + "\n"
+		}
+		return ""
 	default:
 		return ""
 	}

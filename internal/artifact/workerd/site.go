@@ -138,8 +138,9 @@ func (s *site) addAssets(to string, p *Project) error {
 var (
 	// internalRE matches what the build has added to a directory of assets, if that is the project's own.
 	internalRE = regexp.MustCompile(`^node_modules$|(?:^|/)(?:\.wrangler|\.rubatoignore)$`)
-	// privateRE matches files of variables, and the server's bundle as frameworks name it.
-	privateRE = regexp.MustCompile(`(?i)(?:^|/)(?:\.dev\.vars(?:\.[^/]*)?|\.env(?:\.[^/]*)?|_worker\.js)$`)
+	// privateRE matches files of variables or logins, and the server's bundle as frameworks name it.
+	privateRE = regexp.MustCompile(`(?i)(?:^|/)(?:(?:\.dev\.vars|\.env)(?:\.[^/]*)?|\.npmrc|_worker\.js)$|` +
+		`^(?:app\.yaml|wrangler\.(?:toml|jsonc?))$`)
 )
 
 // serverPath returns where the assets have the Worker's own code: the directory of its main module, or only that file

@@ -93,7 +93,7 @@ func TestPrivateFilesAreNoAssets(t *testing.T) {
 	dir, warnings := written(t, Assets{}, "", map[string]string{
 		".assetsignore": "\ufeff*.SQL\r\ndrafts/\r\n", "dump.sql": "", "drafts/a.html": "", "_headers": "#",
 		".dev.vars": "", "a/.dev.vars.staging": "", ".env": "", "server/index.js": "", "server/chunk.js": "",
-		"_worker.js/index.js": "", "node_modules/a/b.js": "", ".wrangler/state": "",
+		"_worker.js/index.js": "", "node_modules/a/b.js": "", ".wrangler/state": "", ".npmrc": "", "app.yaml": "",
 		".well-known/a": "", "environment.js": "", "a/server/b.js": "", "a/_headers": "", "a/node_modules/c.js": "",
 	})
 	var s site
@@ -107,7 +107,7 @@ func TestPrivateFilesAreNoAssets(t *testing.T) {
 	if stored, _ := os.ReadDir(filepath.Join(dir, "assets")); len(stored) != len(want)+1 {
 		t.Errorf("%d files are stored, want only the assets and the placeholder", len(stored))
 	}
-	if !strings.Contains(warnings, ".dev.vars, .env, _worker.js, a/.dev.vars.staging, server.") {
+	if !strings.Contains(warnings, ".dev.vars, .env, .npmrc, _worker.js, a/.dev.vars.staging") {
 		t.Errorf("warnings: %s", warnings)
 	}
 }
@@ -118,7 +118,8 @@ func TestVariablesOverrideWranglers(t *testing.T) {
 	dir, warnings := written(t, Assets{}, `, "compatibility_date": "2030-01-01", "bindings": [
 		{"name": "KEPT", "type": "plain_text", "text": "a\"\n#environment ü"},
 		{"name": "CHANGED", "type": "json", "json": [1]}, {"name": "PORT", "type": "plain_text", "text": "5432"},
-		{"name": "AWS_REGION", "type": "plain_text", "text": "auto"}, {"name": "TZ", "type": "plain_text"}]`, nil)
+		{"name": "AWS_REGION", "type": "plain_text", "text": "auto"}, {"name": "TZ", "type": "plain_text"},
+		{"name": "SECRET", "type": "inherit"}]`, nil)
 	programs := t.TempDir()
 	if err := os.WriteFile(filepath.Join(programs, "workerd"), []byte("#!/bin/sh\ncat \"$5\"\n"), 0o700); err != nil {
 		t.Fatal(err)
@@ -143,6 +144,14 @@ func TestVariablesOverrideWranglers(t *testing.T) {
 	}
 	if regexp.MustCompile(`hidden|LINE|A"B|2030`).Match(out) || !strings.Contains(warnings, "replaces 2030-01-01") {
 		t.Errorf("warnings: %s\nconfiguration: %s", warnings, out)
+	}
+
+	withoutSecret := exec.CommandContext(t.Context(), "sh", "-c", Command)
+	withoutSecret.Dir = dir
+	withoutSecret.Env = cmd.Env[:3]
+	out, err = withoutSecret.CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "deploy with --secret SECRET") {
+		t.Errorf("without a required secret: %v\n%s", err, out)
 	}
 }
 

@@ -64,7 +64,7 @@ type Build struct {
 	layers  map[string][]byte // contents of new layers, by digest
 	image   *image.Image
 	built   *compile.Result // nil without --build
-	// keepsNames is nil unless esbuild has run. See namedKeepNames.
+	// keepsNames is nil unless esbuild or Wrangler has run. See namedKeepNames.
 	keepsNames   *bool
 	dependencies dependencies
 	stateful     string           // see pack.Artifact
@@ -133,7 +133,8 @@ func (b *Build) Prepare(ctx context.Context, previous *api.Function) error {
 		return err
 	}
 	install := inheritedInstall(previous)
-	inherited := fmt.Sprint(patch.Repeated(), patch.Runtime, install, builds(patch) && isLegacy(previous))
+	inherited := fmt.Sprint(patch.Repeated(), patch.Runtime, patch.Variables[wranglerEnvironment], install,
+		builds(patch) && isLegacy(previous))
 	if inherited == b.inherited {
 		return nil
 	}

@@ -52,6 +52,9 @@ func (b *Build) compile(ctx context.Context, previous *api.Function) error {
 	}
 	r := request(b.patch)
 	r.Omit, r.Progress, r.Cache = b.Omit, b.Progress, filepath.Join(filepath.Dir(string(cache)), "build")
+	if r.Workerd {
+		r.Env = []string{wranglerEnvironment + "=" + b.patch.Variables[wranglerEnvironment]}
+	}
 	r.Arch = func() (string, error) { return b.nodesArch(ctx, previous) }
 	r.Legacy = func() (bool, error) { return b.chooseBundling(ctx) }
 	if b.built, err = compile.Run(ctx, r); errors.Is(err, compile.ErrNothing) {

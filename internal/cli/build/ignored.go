@@ -44,7 +44,7 @@ func (b *Build) warnIgnored(f *api.Function) {
 			missed = append(missed, name)
 		}
 	}
-	if len(missed) > 0 && b.built != nil && b.keepsNames == nil { // esbuild inlines none
+	if len(missed) > 0 && b.built != nil && (b.keepsNames == nil || b.built.Workerd != nil) { // esbuild inlines none
 		b.warnf("the build does not get %s from the function's variables: if it reads them, export them in your shell",
 			strings.Join(missed, ", "))
 	}

@@ -3,6 +3,8 @@ package build
 import (
 	"cmp"
 	"context"
+	"maps"
+	"os"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
@@ -28,9 +30,29 @@ func (b *Build) chooseWorkerd(ctx context.Context, p *setting.Patch, previous *a
 		return nil, usage("runtime", "%s runs on workerd, which %s. To leave workerd, name another runtime, such as "+
 			"--runtime nodejs", b.name, conflict)
 	}
-	p = cmp.Or(p.Forget(setting.StartKeys), p) // they were for another runtime
+	p = cmp.Or(p.Forget(setting.StartKeys), p.Clone()) // they were for another runtime
 	p.Runtime = workerd.Name
+	keepWranglerEnvironment(p, previous)
 	return p, nil
+}
+
+// wranglerEnvironment is the variable that selects one of Wrangler's environments.
+const wranglerEnvironment = "CLOUDFLARE_ENV"
+
+// keepWranglerEnvironment makes that choice a variable of the function. Otherwise a deployment from another shell would
+// replace the settings for production without notice.
+func keepWranglerEnvironment(p *setting.Patch, previous *api.Function) {
+	if _, isGiven := p.Variables[wranglerEnvironment]; isGiven {
+		return
+	}
+	name := os.Getenv(wranglerEnvironment)
+	if name == "" && previous != nil {
+		name = previous.Env[wranglerEnvironment]
+	}
+	if name != "" {
+		p.Variables = maps.Clone(p.Variables)
+		p.Variables[wranglerEnvironment] = name
+	}
 }
 
 func (b *Build) staysOnWorkerd(ctx context.Context, previous *api.Function) (bool, error) {
@@ -77,5 +99,6 @@ func (b *Build) installWorkerd(ctx context.Context, previous *api.Function) erro
 	b.dependencies.target = install.Target{Arch: arch}
 	b.useLayer(layer, false, nil)
 	b.code.MemoryMB = workerd.MemoryMB
+	b.keepsNames = new(true) // as Wrangler does, so a later move to Node.js must not rename classes
 	return nil
 }

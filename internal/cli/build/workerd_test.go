@@ -68,3 +68,22 @@ func TestChoiceOfWorkerdPersists(t *testing.T) {
 		}
 	}
 }
+
+func TestWranglersEnvironmentPersists(t *testing.T) {
+	previous := &api.Function{Env: map[string]string{wranglerEnvironment: "production"}}
+	for _, c := range []struct {
+		given       map[string]string
+		shell, want string
+	}{
+		{map[string]string{}, "", "production"},
+		{map[string]string{}, "staging", "staging"},
+		{map[string]string{wranglerEnvironment: ""}, "staging", ""},
+	} {
+		t.Setenv(wranglerEnvironment, c.shell)
+		p := &setting.Patch{Variables: c.given}
+		keepWranglerEnvironment(p, previous)
+		if got := p.Variables[wranglerEnvironment]; got != c.want {
+			t.Errorf("with %v, and %q in the shell: got %q, want %q", c.given, c.shell, got, c.want)
+		}
+	}
+}

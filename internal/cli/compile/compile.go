@@ -45,6 +45,8 @@ type Request struct {
 	Format   string
 	// Workerd builds a Wrangler project for Cloudflare's runtime.
 	Workerd bool
+	// Env has variables for the build's programs, like NAME=value. They override the user's.
+	Env []string
 	// Scripts lets dependencies run code while they are installed.
 	Scripts bool
 	// Omit are files that the build does not get.

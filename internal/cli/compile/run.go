@@ -42,7 +42,8 @@ func (w *workspace) run(ctx context.Context, what, dir string, env []string, arg
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Dir, cmd.WaitDelay, cmd.Stdout, cmd.Stderr = dir, killDelay, &output, &output
 	// Git must not find a repository above the cache, such as one of the home directory: scripts install hooks.
-	cmd.Env = slices.Concat(environment(), []string{"PWD=" + dir, "NO_COLOR=1", "GIT_CEILING_DIRECTORIES=" + w.dir}, env)
+	fixed := []string{"PWD=" + dir, "NO_COLOR=1", "GIT_CEILING_DIRECTORIES=" + w.dir}
+	cmd.Env = slices.Concat(environment(), w.Env, fixed, env)
 	terminateGroup(cmd)
 	err := cmd.Run()
 	switch {

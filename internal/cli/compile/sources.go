@@ -35,9 +35,11 @@ var outputs = []string{"dist", "build", "out", "lib", "target", "coverage"}
 // Generated returns the filter for what earlier builds and installations have left in a project.
 func Generated(r Request) pack.Filter {
 	output := filepath.Join(r.Dir, r.Output)
+	// Without a build script, Wrangler takes the assets that another command has made.
+	rebuilds := !r.Workerd || r.Command != "" || readPackage(r.Dir).Scripts["build"] != ""
 	return func(file string, isDir bool) bool {
 		dir, name := filepath.Dir(file), filepath.Base(file)
-		usual := isDir && isOutput(name) && (dir == filepath.Clean(r.Dir) || exists(dir, packageJSON))
+		usual := rebuilds && isDir && isOutput(name) && (dir == filepath.Clean(r.Dir) || exists(dir, packageJSON))
 		return slices.Contains(intermediate, name) || strings.HasSuffix(name, ".tsbuildinfo") ||
 			(usual || file == output) && gitIgnores(file, isDir)
 	}
@@ -113,7 +115,7 @@ const maxTextBytes = 4 << 20
 
 var (
 	// buildPrefixes begin the variables that tools read, although no source names them.
-	buildPrefixes = []string{"GO", "CGO_", "NODE_", "VITE_", "NUXT_", "NITRO_", "NEXT_", "PUBLIC_", "CLOUDFLARE_ENV"}
+	buildPrefixes = []string{"GO", "CGO_", "NODE_", "VITE_", "NUXT_", "NITRO_", "NEXT_", "PUBLIC_"}
 	// shellVariables change without meaning anything to a build.
 	shellVariables = []string{"PWD", "OLDPWD", "SHLVL"}
 )

@@ -36,8 +36,7 @@ type wranglerReport struct {
 		ConfigPath, Main string
 		Assets           json.RawMessage
 		// These need Cloudflare's services, but are no bindings in an upload.
-		Site       any
-		Containers []any
+		Site, Containers any
 	}
 	NewestDate string
 	Workerd    install.Workerd
@@ -90,6 +89,10 @@ func packWorker(ctx context.Context, w *workspace, dir string) error {
 	if err != nil {
 		return err
 	}
+	if project.Assets != nil && !exists(project.Assets.Directory) && !contains(w.project, project.Assets.Directory) {
+		return errors.New("assets.directory is outside the project. The build runs in a copy that has only the " +
+			"project and its workspace packages: move the assets, or make them such a package")
+	}
 	uploadFile := filepath.Join(dir, "upload")
 	err = w.run(ctx, "wrangler deploy --dry-run", w.project, wranglerEnv,
 		"node", report.Program, "deploy", "--dry-run", "--outfile", uploadFile)
@@ -137,10 +140,11 @@ func askWrangler(ctx context.Context, w *workspace, dir string) (*wranglerReport
 // project rejects the settings that would be lost.
 func (r *wranglerReport) project() (*workerd.Project, error) {
 	c := &r.Config
+	containers, _ := c.Containers.([]any) // the first releases of Wrangler 4 have an empty object
 	switch {
 	case c.Site != nil:
 		return nil, errors.New("the setting site needs Workers KV, which is not supported: use assets instead")
-	case len(c.Containers) > 0:
+	case len(containers) > 0:
 		return nil, errors.New("the setting containers is not supported: deploy the image as a function of its own")
 	}
 	p := &workerd.Project{Main: c.Main, NewestDate: r.NewestDate}

@@ -120,6 +120,9 @@ func (w *workspace) update(project string) error {
 	if err != nil {
 		return err
 	}
+	if len(w.Env) > 0 {
+		digest = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %q", digest, w.Env)))
+	}
 	err = errors.Join(os.MkdirAll(w.dir, 0o700), os.WriteFile(w.path("project"), []byte(project), 0o600))
 	if err != nil {
 		return err

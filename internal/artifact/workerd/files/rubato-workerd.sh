@@ -16,6 +16,10 @@ $1 == "#default" {
 	bound[$2] = 1
 	sub(/#default [^ ]+ /, "")
 }
+$1 == "#required" && !($2 in ENVIRON) {
+	print "rubato: secrets.required lists " $2 ", which is not set: deploy with --secret " $2 | "cat >&2"
+	exit 1
+}
 $1 == "#environment" {
 	for (name in ENVIRON) {
 		if (name ~ /^[A-Za-z_][A-Za-z0-9_]*$/ && !(name in bound)) {
@@ -26,5 +30,5 @@ $1 == "#environment" {
 { print }
 ' config.capnp >"$config"
 
-# Cron triggers need --experimental.
-exec workerd serve --experimental --import-path . "$config" --socket-addr "http=127.0.0.1:$PORT"
+# Cron triggers need --experimental. With --verbose, the log has the stack of an uncaught exception.
+exec workerd serve --experimental --import-path . "$config" --socket-addr "http=127.0.0.1:$PORT" --verbose
