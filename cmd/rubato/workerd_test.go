@@ -124,7 +124,8 @@ app.post("/echo", async (c) => c.text(createHash("sha1").update(await c.req.text
 app.get("/page", async (c) => new HTMLRewriter().on("h1", { element: (e) => void e.setInnerContent("much newer") })
 	.transform(await c.env.ASSETS.fetch(c.req.raw)));
 app.get("/login", (c) => c.redirect("/page"));
-app.get("/modules", (c) => c.json([note, wasm instanceof WebAssembly.Module, navigator.userAgent, typeof c.req.raw.cf]));
+app.get("/modules", (c) =>
+	c.json([note, wasm instanceof WebAssembly.Module, navigator.userAgent, typeof c.req.raw.cf]));
 app.get("/cache", async (c) => {
 	const found = await caches.default.match("https://a.example/first");
 	await caches.default.put("https://a.example/second", new Response("a"));

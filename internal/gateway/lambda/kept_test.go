@@ -135,8 +135,9 @@ func TestTenantIsolationIsRejectedOnlyForNewFunctions(t *testing.T) {
 		Code:          &types.FunctionCode{ZipFile: packed(t, map[string]string{"bootstrap": "#!/bin/sh"})},
 		TenancyConfig: &types.TenancyConfig{TenantIsolationMode: types.TenantIsolationModePerTenant},
 	}
-	if _, err := c.CreateFunction(t.Context(), &in); err == nil || !strings.Contains(err.Error(), "one function for each") {
-		t.Fatalf("want a rejection with the alternative: %v", err)
+	_, rejection := c.CreateFunction(t.Context(), &in)
+	if rejection == nil || !strings.Contains(rejection.Error(), "one function for each") {
+		t.Fatalf("want a rejection with the alternative: %v", rejection)
 	}
 	in.TenancyConfig = nil
 	if _, err := c.CreateFunction(t.Context(), &in); err != nil {
