@@ -51,8 +51,8 @@ In a fifth scene, edge sites choose between their own nodes and a data center be
 is against the best other policy.
 
 Functions run in real sandboxes, but their expensive steps wait instead of computing. Rubato starts untrained.
-If the machine is too busy during the warm-up, the demo starts over up to twice, except with --short. Then it
-completes, and labels its figures as unreliable.
+If other programs make the warm-up slow, the demo starts over up to twice, except with --short. On a machine
+that is too busy or too slow, it completes, and labels its figures as unreliable.
 
 The demo needs about 2 GB of memory, but no root privileges, network access or fixed port. It leaves no files
 behind.`,

@@ -137,3 +137,36 @@ func TestDemoStartsOverOnABusyMachine(t *testing.T) {
 		}
 	}
 }
+
+func TestDemoBlamesOnlyProgramsThatWereBusy(t *testing.T) {
+	for othersCPU, want := range map[float64]string{.02: "own load", .6: "on an idle machine"} {
+		d := newDemo(DefaultDemoOptions())
+		d.othersCPU = othersCPU
+		var slow []Call
+		for i := range d.arrivals {
+			slow = append(slow, Call{Arrival: &d.arrivals[i], E2EMs: d.arrivals[i].workMs + 50})
+		}
+		if got := d.startsOver(slow); got != (othersCPU > .5) {
+			t.Errorf("with others at %v, starts over: %t", othersCPU, got)
+		}
+		res := demoResult(50, HostCPU{1, 2})
+		res.Fairness.OthersCPU = othersCPU
+		var out strings.Builder
+		if err := res.WriteText(&out); err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("with others at %v, want %q: %v\n%s", othersCPU, want, err, &out)
+		}
+	}
+}
+
+func TestDemoWarmUpHasEnoughCallsToJudgeTheHost(t *testing.T) {
+	d := newDemo(DefaultDemoOptions())
+	calls := 0
+	for _, a := range d.arrivals {
+		if a.Load.scene.name == control && a.At >= d.warmUp/2 && a.At < d.warmUp {
+			calls++
+		}
+	}
+	if calls < minControlCalls {
+		t.Errorf("got %d calls of the control scene, want %d", calls, minControlCalls)
+	}
+}

@@ -97,6 +97,8 @@ type Fairness struct {
 	Notes        []string           `json:"notes"`
 	// Breaches are the reasons why this comparison is not fair. On an idle machine there are none.
 	Breaches []string `json:"breaches"`
+	// OthersCPU is the share of the cores that other programs used just before the demo.
+	OthersCPU float64 `json:"others_cpu"`
 }
 
 // DemoResult is the document that `rubato demo -o json` prints.
@@ -139,10 +141,25 @@ type demo struct {
 	loads    []*Load
 	arrivals []Arrival
 	warmUp   time.Duration
+	// othersCPU is Fairness.OthersCPU.
+	othersCPU float64
 }
 
 // errBusy means that other programs use too much of the machine for valid results.
 var errBusy = errors.New("this machine is too busy")
+
+const (
+	// othersSample is how long the demo measures other programs' load, before it adds its own.
+	othersSample = 500 * time.Millisecond
+	// maxOthersCPU is the share of the cores from which those programs may be the cause of slow calls.
+	maxOthersCPU = .15
+)
+
+// startsOver reports whether the calls of the warm-up were too slow, and another attempt may be faster. That is not so
+// if the demo's own load is the cause.
+func (d *demo) startsOver(early []Call) bool {
+	return d.o.Retries > 0 && d.othersCPU > maxOthersCPU && slowControl(early) != ""
+}
 
 // Demo compares the policies in each scene.
 func Demo(ctx context.Context, o DemoOptions) (*DemoResult, error) {
@@ -166,6 +183,11 @@ func retryIfBusy(o DemoOptions, attempt func(DemoOptions) (*DemoResult, error)) 
 
 func demoOnce(ctx context.Context, o DemoOptions) (*DemoResult, error) {
 	d, res := newDemo(o), &DemoResult{Env: Environment()}
+	before := ReadCPU()
+	if err := Pause(ctx, othersSample); err != nil {
+		return nil, err
+	}
+	d.othersCPU = before.Since().Share()
 	bed := &Testbed{Loads: d.loads, Functions: o.Functions, Log: o.Log}
 	var edge []Comparison
 	both, bothCtx := errgroup.WithContext(ctx)
@@ -228,6 +250,7 @@ func (d *demo) configure(opts *daemons.Options) {
 	}
 	opts.AdjustNode = func(i int, cfg *daemons.NodeConfig) {
 		cfg.Node.Node.MemoryMB, cfg.Node.Node.Tags = nodes[i].nodeMemoryMB, []string{nodes[i].name}
+		cfg.NoPrestart = true
 	}
 	opts.AdjustZone = func(cfg *daemons.ZoneConfig) {
 		r := d.runs[slices.IndexFunc(d.runs, func(r *run) bool { return r.zone() == cfg.Zone.Zone })]
@@ -295,7 +318,7 @@ func (d *demo) replay(ctx context.Context, c *Client) (calls []Call, cpu HostCPU
 			early = append(early, *x)
 		case phase != measuring:
 			from, phase = ReadCPU(), measuring
-			if d.o.Retries > 0 && slowControl(early) != "" {
+			if d.startsOver(early) {
 				cancel(errBusy)
 			}
 		}

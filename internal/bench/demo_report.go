@@ -20,6 +20,7 @@ import (
 func (d *demo) summarise(res *DemoResult, cpu HostCPU) {
 	f := &res.Fairness
 	f.Rate, f.HostCPU, f.RemoteRatio, f.Notes = d.o.Rate, map[string]float64{}, map[string]float64{}, demoNotes
+	f.OthersCPU = d.othersCPU
 	var names []string
 	var all []Call
 	var best *run
@@ -146,7 +147,11 @@ func (res *DemoResult) WriteText(w io.Writer) error {
 	}
 	fmt.Fprintln(out, "Verdicts are against the best other policy. For details, add -v.")
 	if b := res.Fairness.Breaches; len(b) > 0 {
-		fmt.Fprintf(out, "These figures are UNRELIABLE: %s. Run the demo again on an idle machine.\n", strings.Join(b, "; "))
+		advice := "Run the demo again on an idle machine."
+		if res.Fairness.OthersCPU <= maxOthersCPU {
+			advice = "The machine was idle before, so the demo's own load may be too high for it: try --rate 0.5."
+		}
+		fmt.Fprintf(out, "These figures are UNRELIABLE: %s. %s\n", strings.Join(b, "; "), advice)
 	}
 	return out.Flush()
 }

@@ -157,6 +157,7 @@ func (t *edgeTrial) options(dir, zone, tier string, slots int, runFactor float64
 	o.Zone.Gateway.Auth, o.Zone.Gateway.Tokens = "on", []gateway.Token{{Token: t.token, Tenant: edgeTenant, Operator: true}}
 	n := &o.Node.Node.Node
 	n.Slots, n.Cores, n.MemoryMB, n.ByUse = slots, float64(slots), 2*slots*edgeMemoryMB, false
+	o.Node.NoPrestart = true
 	app := t.scene.app
 	app.RunFactor = runFactor
 	o.Node.Hook = func(d noded.Deps) noded.Deps {

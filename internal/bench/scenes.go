@@ -22,11 +22,11 @@ const control = "control"
 func demoScenes() []scene {
 	return []scene{{
 		name: "imports", about: "6 functions with 1.5 s of imports; not all fit on each node",
-		traffic: traffic{perS: 3, routes: []trafficRoute{{"/", 1, 100}}, spread: .4},
+		traffic: traffic{perS: 1.5, routes: []trafficRoute{{"/", 1, 200}}, spread: .4},
 		app:     standin.Config{StartMs: 1500, HoldMB: 16}, functions: 6, memoryMB: 44, nodes: 3, nodeMemoryMB: 132,
 	}, {
-		name: "routes", about: "health checks of 3 ms queue behind reports of 400 ms, at load 0.8",
-		traffic:   traffic{perS: 23, routes: []trafficRoute{{"/health", 3, 3}, {"/report", 1, 400}}, spread: .1},
+		name: "routes", about: "health checks of 3 ms queue behind reports of 800 ms, at load 0.8",
+		traffic:   traffic{perS: 11.5, routes: []trafficRoute{{"/health", 3, 3}, {"/report", 1, 800}}, spread: .1},
 		functions: 1, memoryMB: 48, nodes: 1, nodeMemoryMB: 144,
 	}, {
 		name: "customers", about: "20 ms, plus 200 ms to load one of 36 customers; 3 fit in a sandbox",
@@ -34,7 +34,7 @@ func demoScenes() []scene {
 		app:     standin.Config{Customers: 3, LoadMs: 200}, functions: 1, memoryMB: 48, nodes: 2, nodeMemoryMB: 192,
 	}, {
 		name: control, about: "50 ms and always warm, so all policies must tie",
-		traffic:   traffic{perS: 3, routes: []trafficRoute{{"/", 1, 50}}},
+		traffic:   traffic{perS: 2, routes: []trafficRoute{{"/", 1, 50}}},
 		functions: 1, memoryMB: 48, nodes: 1, nodeMemoryMB: 192,
 	}}
 }
@@ -51,7 +51,8 @@ func (s *scene) loads(zone string) (loads []*Load) {
 	for i := range s.functions {
 		l := &Load{
 			Function: s.name, Tenant: zone, MemoryMB: s.memoryMB, scene: s, Settings: settings,
-			Env: map[string]string{standin.Variable: s.app.Encode()},
+			// With more threads, a sandbox spends CPU time on waking them.
+			Env: map[string]string{standin.Variable: s.app.Encode(), "GOMAXPROCS": "1"},
 		}
 		if s.functions > 1 {
 			l.Function = fmt.Sprint(s.name, "-", i+1)

@@ -100,6 +100,7 @@ const pollInterval = 20 * time.Millisecond
 
 // deployAll uploads objects and artifacts, and deploys the functions. When it returns, all zones know them.
 func (c *Client) deployAll(ctx context.Context, loads []*Load, dir string) (err error) {
+	uploaded := map[[2]string]bool{} // by tenant and digest
 	for _, l := range loads {
 		art, rt := l.Artifact, api.RuntimeProcess
 		if art == nil {
@@ -112,7 +113,15 @@ func (c *Client) deployAll(ctx context.Context, loads []*Load, dir string) (err 
 			"runtime": rt, "memory_mb": l.MemoryMB, "objective_deadline_ms": l.Deadline.Milliseconds(), "env": l.Env,
 		}
 		maps.Copy(settings, l.Settings)
-		if err := deploy(ctx, c.hc, url, token, l.Function, append(art, l.Suffix...), settings); err != nil {
+		art = append(art, l.Suffix...)
+		digest := api.SHA256(art)
+		if key := [2]string{l.Tenant, digest}; !uploaded[key] {
+			if _, err := request(ctx, c.hc, http.MethodPut, url+"/v1/artifacts/"+digest, token, art); err != nil {
+				return err
+			}
+			uploaded[key] = true
+		}
+		if err := putFunction(ctx, c.hc, url, token, l.Function, digest, settings); err != nil {
 			return err
 		}
 		for _, o := range l.Objects {
@@ -167,7 +176,14 @@ func deploy(ctx context.Context, hc *http.Client, gateway, token, name string, a
 	if _, err := request(ctx, hc, http.MethodPut, gateway+"/v1/artifacts/"+digest, token, artifact); err != nil {
 		return err
 	}
-	if settings["artifact"] = digest; settings["timeout_ms"] == nil {
+	return putFunction(ctx, hc, gateway, token, name, digest, settings)
+}
+
+// putFunction deploys a function of an artifact that is uploaded.
+func putFunction(ctx context.Context, hc *http.Client, gateway, token, name, digest string,
+	settings map[string]any) error {
+	settings["artifact"] = digest
+	if settings["timeout_ms"] == nil {
 		// The first call may wait long until its module is compiled. So only the caller's timeout counts.
 		settings["timeout_ms"] = callTimeout.Milliseconds()
 	}

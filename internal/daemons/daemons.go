@@ -426,7 +426,9 @@ func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 	}
 	n.runtimes = append(n.runtimes, p)
 	n.conn.health.Static = append(health.SandboxRemarks(p), cfg.acceleratorRemarks(p.Isolation(), os.DirFS("/"))...)
-	p.Prestart("python3") // takes little memory, and the first call of many functions needs it
+	if !cfg.NoPrestart {
+		p.Prestart("python3") // takes little memory, and the first call of many functions needs it
+	}
 	deps.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p}
 	deps.Deny, deps.S3Stores = p.DenyModelServers, cfg.S3Stores
 	if !cfg.Wasm {
