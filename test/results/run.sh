@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures everything that README quotes, on one commit: run.sh REVISION [PATTERN...]. Patterns such as 'real-*' select
+# Measures README's results, on one commit: run.sh REVISION [PATTERN...]. Patterns such as 'real-*' select
 # some of the measurements at the end of this file.
 #
 # The whole run takes hours, so it works in a clone, where later changes of this checkout cannot reach it. A completed
@@ -50,11 +50,18 @@ measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s -
 measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 61 --seeds 5 \
 	--chart "$root/docs/pictures/proxies.svg"
 measure overload bin/rubato bench proxies --only spike --seeds 3
-measure random-zones make -s random-zones ZONES=6001-6200
+measure random-zones make -s random-zones ZONES=91001-91200
 measure random-fleets make -s random-fleets SEEDS=1001-1100
+measure random-fleets-long make -s random-fleets SEEDS=1001-1040 LENGTH=4
+measure sharing make -s random-fleets SEEDS=1001-1100 AGAINST=alone
+for family in edge regions siblings; do
+	measure "incidents-$family" make -s random-fleets FAMILY="$family" SEEDS=1001-1036 INCIDENTS=1
+done
+measure large-catalog make -s large-catalog
 for run in 1 2 3; do
 	measure "warm-call-$run" bin/rubato bench invoke --web
 	measure "zone-size-$run" bin/rubato sim run scenarios/region/one-zone.yaml --costs
+	measure "zone-size-state-$run" bin/rubato sim run scenarios/region/one-zone-state.yaml --costs
 	measure "region-$run" make -s region
 done
 measure peers-objects make -s bench-peers PEERS_FLAGS="--scenes objects --seeds 1 2 3 4 5 6"
@@ -69,12 +76,12 @@ measure slow-node-15s "${slow_node[@]}" --duration 20s # the fault takes three q
 
 scenes=query,input,thumb,pipeline,infer,mix,burst,burst-default,deploy
 # Every delay runs on all seeds. A single tuning seed can choose a poor delay by chance, which would flatter Rubato.
-rivals=("${real[@]}" --seeds 5 --policies "rubato,fixed-delay=200ms,fixed-delay=1s,fixed-delay=4s,ch-bl")
+rivals=(--policies "rubato,fixed-delay=200ms,fixed-delay=1s,fixed-delay=4s,ch-bl,metronome,least-loaded" --seeds 5)
 for scene in ${scenes//,/ }; do
-	measure "real-$scene" "${rivals[@]}" --scenes "$scene"
-	measure "real-$scene-least-loaded" "${real[@]}" --seeds 1 --policies rubato,least-loaded --scenes "$scene"
+	measure "real-$scene" "${real[@]}" "${rivals[@]}" --scenes "$scene"
 done
-measure chart "${rivals[@]}" --scenes "$scenes" --chart "$root/docs/pictures/real.svg" # from the saved runs
+# The chart is drawn from the saved runs.
+measure chart "${real[@]}" "${rivals[@]}" --scenes "$scenes" --chart "$root/docs/pictures/real.svg"
 
 if [ "${#selected[@]}" -eq 0 ]; then
 	echo "No measurement matches ${patterns[*]}. These exist: ${names[*]}" >&2
