@@ -2156,7 +2156,8 @@ paths:
           in: query
           description: >-
             With 0, `idle_sandboxes` and `busy_sandboxes` replace each node's `sandboxes`, except for model servers.
-            Prefer that for polling. A gateway builds two full lists at a time, and further requests for one wait.
+            Prefer that for polling. At a time, a gateway builds two full lists of its own zone, and two of other zones.
+            Further requests for one wait.
           schema: {type: integer, enum: [0, 1], default: 1}
       responses:
         '200':

@@ -48,10 +48,11 @@ func withApt(t *testing.T, script string) {
 	needtest.Programs(t, "unattended-upgrade", "apt-ftparchive", "gpg")
 	const section = "upgrade-shops-that-nobody-can-reach-"
 	blocks := doctest.Blocks(t, "../../docs/guides/fleet.md")
+	replace := doctest.Blocks(t, "../../docs/guides/upgrades.md")["replace-the-key-file-of-shops-1"]
 	cmd := exec.CommandContext(t.Context(), "unshare", append(own, "--mount", "bash", "-exc", aptPrelude+script)...)
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "GNUPGHOME="+t.TempDir(), "CREATE="+blocks[section+"1"],
-		"PUBLISH="+blocks[section+"2"], "SHOP="+blocks[section+"3"], "REPLACE="+blocks[section+"4"])
+		"PUBLISH="+blocks[section+"2"], "SHOP="+blocks[section+"3"], "REPLACE="+replace)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
