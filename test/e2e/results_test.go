@@ -22,7 +22,7 @@ func TestResultsResumeOnTheirCommit(t *testing.T) {
 	}
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"Makefile": "build:\n\tinstall -D rubato bin/rubato\nrandom-zones random-fleets bench-peers:\n" +
+		"Makefile": "build:\n\tinstall -D rubato bin/rubato\nrandom-zones random-fleets bench-peers large-catalog:\n" +
 			"region:\n\ttest -z \"$$BUSY\"\n",
 		"rubato": "#!/bin/sh\nexec \"$PROGRAM\" \"$@\" --help >/dev/null\n",
 	} {
