@@ -158,15 +158,29 @@ func TestDemoBlamesOnlyProgramsThatWereBusy(t *testing.T) {
 	}
 }
 
-func TestDemoWarmUpHasEnoughCallsToJudgeTheHost(t *testing.T) {
-	d := newDemo(DefaultDemoOptions())
-	calls := 0
-	for _, a := range d.arrivals {
-		if a.Load.scene.name == control && a.At >= d.warmUp/2 && a.At < d.warmUp {
-			calls++
-		}
+func TestDemoSuggestsALowerRateOnlyIfThatHelps(t *testing.T) {
+	slow := Fairness{Rate: .5, Breaches: []string{"slow", controlDiffers}}
+	if got := slow.advice(); !strings.Contains(got, "--rate 0.25") {
+		t.Errorf("got %q", got)
 	}
-	if calls < minControlCalls {
-		t.Errorf("got %d calls of the control scene, want %d", calls, minControlCalls)
+	unlucky := Fairness{Rate: 1, Breaches: []string{controlDiffers}}
+	if got := unlucky.advice(); strings.Contains(got, "--rate") {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestDemoWarmUpHasEnoughCallsToJudgeTheHost(t *testing.T) {
+	o := DefaultDemoOptions()
+	for o.Seed = 1; o.Seed <= 20; o.Seed++ {
+		d := newDemo(o)
+		calls := 0
+		for _, a := range d.arrivals {
+			if a.Load.scene.name == control && a.At >= d.warmUp/2 && a.At < d.warmUp {
+				calls++
+			}
+		}
+		if calls < minControlCalls {
+			t.Errorf("seed %d: got %d calls of the control scene, want %d", o.Seed, calls, minControlCalls)
+		}
 	}
 }

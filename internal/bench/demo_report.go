@@ -97,6 +97,9 @@ func slowControl(calls []Call) string {
 	return ""
 }
 
+// controlDiffers is the only breach that can occur by chance, at any load.
+const controlDiffers = "the policies differ in the control scene"
+
 // breaches returns the reasons why a comparison is not valid.
 func breaches(scenes []Comparison, calls []Call, cpu HostCPU) []string {
 	out := []string{}
@@ -109,10 +112,22 @@ func breaches(scenes []Comparison, calls []Call, cpu HostCPU) []string {
 	}
 	for _, s := range scenes {
 		if s.Name == control && (s.Verdict == "faster" || s.Verdict == "slower") {
-			out = append(out, "the policies differ in the control scene")
+			out = append(out, controlDiffers)
 		}
 	}
 	return out
+}
+
+// advice says how to get a comparison without the breaches.
+func (f *Fairness) advice() string {
+	switch {
+	case f.OthersCPU > maxOthersCPU:
+		return "Run the demo again on an idle machine."
+	case slices.Equal(f.Breaches, []string{controlDiffers}):
+		return "Run the demo again with another --seed."
+	}
+	return fmt.Sprintf("The machine was idle before, so the demo's own load may be too high for it: try --rate %g.",
+		f.Rate/2)
 }
 
 // writeCalls writes the measured calls as CSV.
@@ -147,11 +162,7 @@ func (res *DemoResult) WriteText(w io.Writer) error {
 	}
 	fmt.Fprintln(out, "Verdicts are against the best other policy. For details, add -v.")
 	if b := res.Fairness.Breaches; len(b) > 0 {
-		advice := "Run the demo again on an idle machine."
-		if res.Fairness.OthersCPU <= maxOthersCPU {
-			advice = "The machine was idle before, so the demo's own load may be too high for it: try --rate 0.5."
-		}
-		fmt.Fprintf(out, "These figures are UNRELIABLE: %s. %s\n", strings.Join(b, "; "), advice)
+		fmt.Fprintf(out, "These figures are UNRELIABLE: %s. %s\n", strings.Join(b, "; "), res.Fairness.advice())
 	}
 	return out.Flush()
 }

@@ -34,7 +34,7 @@ func demoScenes() []scene {
 		app:     standin.Config{Customers: 3, LoadMs: 200}, functions: 1, memoryMB: 48, nodes: 2, nodeMemoryMB: 192,
 	}, {
 		name: control, about: "50 ms and always warm, so all policies must tie",
-		traffic:   traffic{perS: 2, routes: []trafficRoute{{"/", 1, 50}}},
+		traffic:   traffic{perS: 3, routes: []trafficRoute{{"/", 1, 50}}},
 		functions: 1, memoryMB: 48, nodes: 1, nodeMemoryMB: 192,
 	}}
 }
