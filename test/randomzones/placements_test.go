@@ -213,7 +213,8 @@ const allowedFleetLosses = 0.4
 func TestRandomFleets(t *testing.T) {
 	other := baseBuild(t)
 	verdicts := eachFamily(t, "1-2", func(f *fleet) (*verdict, error) { return judgeFleet(t.Context(), f, other) })
-	if losses := report(os.Stdout, verdicts); float64(len(losses)) > allowedFleetLosses*float64(len(verdicts)) {
+	losses := report(os.Stdout, verdicts)
+	if exceedsShare(len(losses), len(verdicts), allowedFleetLosses) {
 		t.Errorf("%d losses in %d fleets", len(losses), len(verdicts))
 	}
 	if *familyFlag == quietEdge && *againstFlag == "alone" {

@@ -171,7 +171,7 @@ func TestIncidentsStayInTheirZone(t *testing.T) {
 	}
 	fmt.Printf("in %d of %d fleets, the incident harms no class in another zone; the others by kind: %v\n",
 		len(all)-spread, len(all), byKind)
-	if float64(spread) > allowedSpreading*float64(len(all)) {
+	if exceedsShare(spread, len(all), allowedSpreading) {
 		t.Error("too many incidents spread")
 	}
 }

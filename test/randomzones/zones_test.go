@@ -31,6 +31,7 @@ var (
 	rivalFlag = flag.Bool("rivals", false, "with -base: compare with that build's rivals instead of its rule")
 
 	incidentsFlag = flag.Bool("incidents", false, "with -show: add impatient callers and the incident")
+	measureFlag   = flag.Bool("measure", false, "accept any share of losses or spreading incidents; errors still fail")
 )
 
 func TestMain(m *testing.M) {
@@ -107,6 +108,11 @@ func judgeAll[T any](t *testing.T, seeds []uint64, judge func(seed uint64) (*T, 
 	return slices.DeleteFunc(verdicts, func(v *T) bool { return v == nil })
 }
 
+// exceedsShare reports whether too many of the total have a bad result. A measurement publishes any result.
+func exceedsShare(bad, total int, allowed float64) bool {
+	return !*measureFlag && float64(bad) > allowed*float64(total)
+}
+
 // allowedLosses is the share of confirmed losses that passes. About half of it is usual, and new seeds vary.
 const allowedLosses = 0.1
 
@@ -125,7 +131,7 @@ func TestRandomZones(t *testing.T) {
 		return judge(t.Context(), draw(seed), other, contenders)
 	})
 	losses := report(os.Stdout, verdicts)
-	if len(verdicts) == 0 || float64(len(losses)) > allowedLosses*float64(len(verdicts)) {
+	if len(verdicts) == 0 || exceedsShare(len(losses), len(verdicts), allowedLosses) {
 		t.Errorf("%d losses in %d zones; repeat with: make random-zones ZONES=%s", len(losses), len(verdicts), zones)
 	}
 	if comparesRules() && reportHarms(os.Stdout, verdicts) > 0 {

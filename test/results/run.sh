@@ -37,7 +37,7 @@ measure() {
 	selected+=("$name")
 	if [ -f "$report.txt" ]; then return 0; fi
 	echo "$(date +%T) $name: $*" | tee "$report.partial"
-	if "$@" | tee -a "$report.partial"; then
+	if "$@" 2>&1 | tee -a "$report.partial"; then
 		mv "$report.partial" "$report.txt"
 	else
 		cat "$report.partial" >>"$report.failed"
@@ -50,14 +50,16 @@ measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s -
 measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 61 --seeds 5 \
 	--chart "$root/docs/pictures/proxies.svg"
 measure overload bin/rubato bench proxies --only spike --seeds 3
-measure random-zones make -s random-zones ZONES=91001-91200
-measure random-fleets make -s random-fleets SEEDS=1001-1100
-measure random-fleets-long make -s random-fleets SEEDS=1001-1040 LENGTH=4
-measure sharing make -s random-fleets SEEDS=1001-1100 AGAINST=alone
+measure random-zones make -s random-zones MEASURE=1 ZONES=91001-91200
+measure random-zones-servers make -s random-zones MEASURE=1 ZONES=7017,7300,7380,7385 # the worst known losses
+measure random-fleets make -s random-fleets MEASURE=1 SEEDS=1001-1100
+measure random-fleets-long make -s random-fleets MEASURE=1 SEEDS=1001-1040 LENGTH=4
+measure sharing make -s random-fleets MEASURE=1 SEEDS=1001-1100 AGAINST=alone
 for family in edge regions siblings; do
-	measure "incidents-$family" make -s random-fleets FAMILY="$family" SEEDS=1001-1036 INCIDENTS=1
+	measure "incidents-$family" make -s random-fleets MEASURE=1 FAMILY="$family" SEEDS=1001-1036 INCIDENTS=1
 done
-measure large-catalog make -s large-catalog
+# The phase "gateway" needs nearly all of 24 GiB, and README quotes none of its figures.
+measure large-catalog make -s large-catalog WITHOUT=gateway
 for run in 1 2 3; do
 	measure "warm-call-$run" bin/rubato bench invoke --web
 	measure "zone-size-$run" bin/rubato sim run scenarios/region/one-zone.yaml --costs
