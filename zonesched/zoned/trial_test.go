@@ -64,13 +64,14 @@ func TestATrialSurvivesAFailoverAndAdoptsItsWinner(t *testing.T) {
 		b.startTrial(follow)
 		load(9 * time.Second)
 		lead.Kill()
-		if got := b.awaitTrial(follow, "the next leader has the trial", func(api.Trial) bool {
-			return follow.leads()
-		}); got.Rounds < 4 || got.Rounds > 5 || got.State != api.TrialRunning || !b.view(follow).Trial {
+		// A query that reaches the killed leader would time out, and the trial would get no calls meanwhile.
+		polltest.Until(t, "the standby leads", follow.leads)
+		got := b.awaitTrial(follow, "the next leader has the trial", func(api.Trial) bool { return true })
+		if got.Rounds < 4 || got.Rounds > 5 || got.State != api.TrialRunning || !b.view(follow).Trial {
 			t.Fatalf("%+v", got)
 		}
 		load(16 * time.Second)
-		got := b.awaitTrial(follow, "the winner is adopted", func(t api.Trial) bool { return t.Adopted })
+		got = b.awaitTrial(follow, "the winner is adopted", func(t api.Trial) bool { return t.Adopted })
 		if z := b.view(follow); got.Winner != "fixed-delay=100ms" || got.Rounds < 9 || z.Policy != "fixed-delay" || z.Trial {
 			t.Errorf("%+v, in a zone with %+v", got, z.PolicyView)
 		}

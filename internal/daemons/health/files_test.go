@@ -32,12 +32,12 @@ func TestOnlyUnusableKeyPairsAreReported(t *testing.T) {
 		}
 		want("unchanged", 0, 0)
 
-		nextCert, nextKey := ca.Issue()
-		move(nextCert, cert)
-		time.AfterFunc(copyTimeout/2, func() { move(nextKey, key) })
+		copiedCert, copiedKey := ca.Issue()
+		move(copiedCert, cert)
+		time.AfterFunc(copyTimeout/2, func() { move(copiedKey, key) })
 		want("during a copy", 0, 0)
 
-		nextCert, nextKey = ca.Issue()
+		nextCert, nextKey := ca.Issue()
 		move(nextCert, cert)
 		want("wrong key", 1, 1)
 		want("still the wrong key", 1, 1)
