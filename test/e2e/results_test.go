@@ -40,8 +40,8 @@ func TestResultsResumeOnTheirCommit(t *testing.T) {
 		{command: `"$RUN" HEAD edge 'warm-*'`, has: " warm-call-3: ", lacks: " proxies: "},
 		{command: `BUSY=1 "$RUN" HEAD`, fails: true, has: "them: region-1 region-2 region-3\n", lacks: " edge: "},
 		{command: "echo broken >Makefile && " + commit},
-		{command: `"$RUN" HEAD~`, has: " region-1: ", lacks: " chart: "},
-		{command: "cd .cache/results/* && ls chart.txt region-1.txt region-1.failed"},
+		{command: `"$RUN" HEAD~`, has: " region-1: ", lacks: " real-deploy: "},
+		{command: "cd .cache/results/* && ls real-deploy.txt region-1.txt region-1.failed"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", step.command)
 		cmd.Dir = dir

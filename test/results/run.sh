@@ -76,14 +76,11 @@ slow_node=("${real[@]}" --scenes slow-node --seeds 3 --policies "rubato,averages
 measure slow-node-60s "${slow_node[@]}"
 measure slow-node-15s "${slow_node[@]}" --duration 20s # the fault takes three quarters of it
 
-scenes=query,input,thumb,pipeline,infer,mix,burst,burst-default,deploy
 # Every delay runs on all seeds. A single tuning seed can choose a poor delay by chance, which would flatter Rubato.
 rivals=(--policies "rubato,fixed-delay=200ms,fixed-delay=1s,fixed-delay=4s,ch-bl,metronome,least-loaded" --seeds 5)
-for scene in ${scenes//,/ }; do
+for scene in query input thumb pipeline infer mix burst burst-default deploy; do
 	measure "real-$scene" "${real[@]}" "${rivals[@]}" --scenes "$scene"
 done
-# The chart is drawn from the saved runs.
-measure chart "${real[@]}" "${rivals[@]}" --scenes "$scenes" --chart "$root/docs/pictures/real.svg"
 
 if [ "${#selected[@]}" -eq 0 ]; then
 	echo "No measurement matches ${patterns[*]}. These exist: ${names[*]}" >&2
