@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/membership"
@@ -21,10 +22,11 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
-func dial(t *testing.T, url string) *clientv3.Client {
+func dial(t *testing.T, url string, options ...grpc.DialOption) *clientv3.Client {
 	t.Helper()
 	c, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{url}, DialTimeout: 5 * time.Second, Logger: zap.NewNop(), DialOptions: etcdreg.DialOptions(),
+		Endpoints: []string{url}, DialTimeout: 5 * time.Second, Logger: zap.NewNop(),
+		DialOptions: append(etcdreg.DialOptions(), options...),
 	})
 	if err != nil {
 		t.Fatal(err)

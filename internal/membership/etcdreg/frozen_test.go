@@ -5,9 +5,12 @@ import (
 	"net"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/rubato-faas/rubato/internal/membership"
 	"github.com/rubato-faas/rubato/internal/membership/membershiptest"
@@ -126,6 +129,67 @@ func TestWatchedMachineDies(t *testing.T) {
 				t.Errorf("a candidate that stops leaves its lease behind: %+v, %v", left, err)
 			}
 		})
+	}
+}
+
+// Three of four requests in a row reach a dead machine, which also happens with one dead server if other requests share
+// the client's rotation. The leader keeps its lease, and a new standby gets its key.
+func TestElectionOutlastsDeadMachines(t *testing.T) {
+	t.Parallel() // it mostly waits
+	server := etcdtest.Start(t)
+	machines := []*machine{newMachine(t, server), newMachine(t, server), newMachine(t, server)}
+	dialAll := func() *clientv3.Client {
+		client := dial(t, server)
+		client.SetEndpoints(server, machines[0].url, machines[1].url, machines[2].url)
+		for range 200 { // until the client uses all four
+			_, err := client.Get(t.Context(), "key")
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		return client
+	}
+	leaderClient := dialAll()
+	standbyClient := dialAll()
+	a := harness(leaderClient).Start(t, "z", "a")
+	first := a.Until("leadership", func(l membership.Leadership) bool { return l.Mine })
+	for _, m := range machines {
+		close(m.dead)
+	}
+
+	settle(2 * membershiptest.Lease)
+	latest, err := harness(dial(t, server)).Elector(t, "z", "observer").Latest(t.Context())
+	if err != nil || latest != first.Epoch {
+		t.Fatalf("the leader had the epoch %v, and etcd has %v, %v", first.Epoch, latest, err)
+	}
+	b := harness(standbyClient).Start(t, "z", "b")
+	b.Until("the leader", func(l membership.Leadership) bool { return l == named(first) })
+}
+
+// The server creates a candidate's key, but its response is lost. The next attempt must find that key.
+func TestLostResponseKeepsTheKey(t *testing.T) {
+	t.Parallel()
+	var created atomic.Int64 // the revision of the first transaction, which creates the key
+	loseFirst := func(
+		ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+		opts ...grpc.CallOption,
+	) error {
+		err := invoke(ctx, method, req, reply, conn, opts...)
+		txn, isTxn := reply.(*etcdserverpb.TxnResponse)
+		if err != nil || !isTxn {
+			return err
+		}
+		isFirst := created.CompareAndSwap(0, txn.Header.Revision)
+		if isFirst {
+			<-ctx.Done()
+		}
+		return ctx.Err()
+	}
+	client := dial(t, etcdtest.Start(t), grpc.WithChainUnaryInterceptor(loseFirst))
+	a := harness(client).Start(t, "z", "a")
+	first := a.Until("leadership", func(l membership.Leadership) bool { return l.Mine })
+	if first.Epoch.Revision != created.Load() {
+		t.Errorf("leads with the revision %d, but its first key had %d", first.Epoch.Revision, created.Load())
 	}
 }
 

@@ -42,7 +42,10 @@ func (c *candidate) open(ctx context.Context, late bool) (*session, error) {
 	}
 	short, cancel := context.WithTimeout(ctx, r.cfg.TTL)
 	defer cancel()
-	grant, err := r.client.Grant(short, int64(r.cfg.TTL/time.Second))
+	// If several attempts get a lease, the unused ones expire.
+	grant, err := hedged(short, func(ctx context.Context) (*clientv3.LeaseGrantResponse, error) {
+		return r.client.Grant(ctx, int64(r.cfg.TTL/time.Second))
+	})
 	if err != nil {
 		return nil, fmt.Errorf("etcdreg grant lease: %w", err)
 	}
@@ -59,26 +62,39 @@ func (c *candidate) open(ctx context.Context, late bool) (*session, error) {
 	if late {
 		tasks.Sleep(ctx, r.cfg.TTL/2)
 	}
-	put, err := r.client.Txn(short).
-		If(clientv3.Compare(clientv3.CreateRevision(s.key), "=", 0)).
-		Then(clientv3.OpPut(s.key, r.cfg.Candidate, clientv3.WithLease(s.lease))).
-		Commit()
-	if err == nil && !put.Succeeded {
-		err = api.ErrExists // cannot happen: etcd does not reuse lease IDs
-	}
+	s.rev, err = hedged(short, s.createKey)
 	if err != nil {
 		s.close(ctx)
 		return nil, fmt.Errorf("etcdreg put %s: %w", s.key, err)
 	}
-	s.rev = put.Header.Revision
 	return s, nil
 }
 
-// keepAlive renews the lease until ctx is done or the lease has expired.
+// createKey creates the election key, and returns its create-revision. It is idempotent: etcd does not reuse lease IDs,
+// so a key that exists already is that of an earlier attempt.
+func (s *session) createKey(ctx context.Context) (int64, error) {
+	resp, err := s.reg.client.Txn(ctx).
+		If(clientv3.Compare(clientv3.CreateRevision(s.key), "=", 0)).
+		Then(clientv3.OpPut(s.key, s.reg.cfg.Candidate, clientv3.WithLease(s.lease))).
+		Else(clientv3.OpGet(s.key)).
+		Commit()
+	if err != nil {
+		return 0, err
+	}
+	if resp.Succeeded {
+		return resp.Header.Revision, nil
+	}
+	return resp.Responses[0].GetResponseRange().Kvs[0].CreateRevision, nil
+}
+
+// keepAlive renews the lease until ctx is done or the lease has expired. It hedges, since the lease of a healthy leader
+// would expire if two attempts in a row waited for a dead server.
 func (s *session) keepAlive(ctx context.Context) error {
 	for {
 		short, cancel := context.WithTimeout(ctx, s.ttl/3)
-		_, err := s.reg.client.KeepAliveOnce(short, s.lease)
+		_, err := hedged(short, func(ctx context.Context) (*clientv3.LeaseKeepAliveResponse, error) {
+			return s.reg.client.KeepAliveOnce(ctx, s.lease)
+		})
 		cancel()
 		next := s.ttl / 3
 		switch {
