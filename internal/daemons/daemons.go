@@ -57,6 +57,8 @@ type Zone struct {
 	leaving  atomic.Bool
 	traces   *traces
 	released chan struct{}
+	// startGrace limits how long a starting gateway leaves connections in its listener's backlog.
+	startGrace time.Duration
 }
 
 // Hooks let tests and benchmarks change daemons. They are empty in production.
@@ -69,7 +71,7 @@ type Hooks struct {
 // NewZone connects a scheduler and begins to listen for HTTP. Run serves.
 func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks) (*Zone, error) {
 	cfg.Gateway.Models, cfg.Zone.ModelTenant = cfg.Models, cfg.Models.Tenant
-	z := &Zone{host: newHost(log), cfg: cfg, released: make(chan struct{})}
+	z := &Zone{host: newHost(log), cfg: cfg, released: make(chan struct{}), startGrace: time.Second}
 	var err error
 	defer func() {
 		if err != nil {
@@ -269,6 +271,7 @@ func (z *Zone) run(ctx context.Context) error {
 	defer closeGateway()
 	served := make(chan error, 1)
 	go func() {
+		z.awaitStart(gatewayCtx)
 		err := ops.Serve(gatewayCtx, z.ln, z.lingering(), z.limits)
 		if errors.Is(err, context.DeadlineExceeded) { // streams may never end by themselves
 			z.log.Warn("closing the requests that are still open after zone.drain_timeout", "err", err)
@@ -291,6 +294,18 @@ func (z *Zone) run(ctx context.Context) error {
 	err := z.Daemon.Run(daemonCtx)
 	closeGateway()
 	return errors.Join(err, <-served)
+}
+
+// awaitStart waits until the scheduler can serve calls, or for startGrace. A restarted scheduler usually learns its
+// leader within 0.1 s. It would reject calls until then, and a caller without health checks would see them fail.
+func (z *Zone) awaitStart(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, z.startGrace)
+	defer cancel()
+	for range tasks.Poll(ctx, 5*time.Millisecond) {
+		if z.Daemon.Ready() == nil {
+			return
+		}
+	}
 }
 
 // Released is closed during a shutdown, when requests are still open but no call here waits for a node any more.
