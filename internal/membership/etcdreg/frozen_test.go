@@ -8,13 +8,15 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
+	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/membership"
+	"github.com/rubato-faas/rubato/internal/membership/etcdreg"
 	"github.com/rubato-faas/rubato/internal/membership/membershiptest"
 	"github.com/rubato-faas/rubato/internal/testkit/etcdtest"
+	"github.com/rubato-faas/rubato/internal/testkit/logtest"
 )
 
 // machine is the way to an etcd server whose machine can die: then nothing comes through, and no connection closes.
@@ -166,30 +168,42 @@ func TestElectionOutlastsDeadMachines(t *testing.T) {
 	b.Until("the leader", func(l membership.Leadership) bool { return l == named(first) })
 }
 
-// The server creates a candidate's key, but its response is lost. The next attempt must find that key.
-func TestLostResponseKeepsTheKey(t *testing.T) {
+// The server executes all requests, but every second response is lost. A candidate of a joined site, which also stores
+// a generation, must lead in its first session, with the key that its first attempt has created.
+func TestLostResponsesCostNoSession(t *testing.T) {
 	t.Parallel()
-	var created atomic.Int64 // the revision of the first transaction, which creates the key
-	loseFirst := func(
+	var requests atomic.Int64
+	loseHalf := func(
 		ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 		opts ...grpc.CallOption,
 	) error {
+		lost := requests.Add(1)%2 == 1
 		err := invoke(ctx, method, req, reply, conn, opts...)
-		txn, isTxn := reply.(*etcdserverpb.TxnResponse)
-		if err != nil || !isTxn {
-			return err
-		}
-		isFirst := created.CompareAndSwap(0, txn.Header.Revision)
-		if isFirst {
+		if lost {
 			<-ctx.Done()
+			return ctx.Err()
 		}
-		return ctx.Err()
+		return err
 	}
-	client := dial(t, etcdtest.Start(t), grpc.WithChainUnaryInterceptor(loseFirst))
-	a := harness(client).Start(t, "z", "a")
-	first := a.Until("leadership", func(l membership.Leadership) bool { return l.Mine })
-	if first.Epoch.Revision != created.Load() {
-		t.Errorf("leads with the revision %d, but its first key had %d", first.Epoch.Revision, created.Load())
+	client := dial(t, etcdtest.Start(t), grpc.WithChainUnaryInterceptor(loseHalf))
+	log, lines := logtest.New()
+	cfg := config("z", "a")
+	cfg.Log = log
+	cfg.NextGeneration = func(context.Context) (uint64, error) { return 9, nil }
+	registry, err := etcdreg.New(client, cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h := harness(client)
+	h.Elector = func(*testing.T, string, string) membership.Elector { return registry }
+
+	first := h.Start(t, "z", "a").Until("leadership", func(l membership.Leadership) bool { return l.Mine })
+	// An empty etcd has the revision 1, and the generation takes the next one.
+	if want := (api.Epoch{Generation: 9, Revision: 3}); first.Epoch != want {
+		t.Errorf("leads with the epoch %v, want %v", first.Epoch, want)
+	}
+	if len(lines) > 0 {
+		t.Error(<-lines)
 	}
 }
 

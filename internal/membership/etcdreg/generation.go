@@ -29,7 +29,9 @@ func (r *Registry) loadGeneration(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, generationTimeout)
 	defer cancel()
 	key := r.cfg.Prefix + ".generation" // outside of all zones' prefixes
-	found, err := r.client.Get(ctx, key)
+	found, err := hedged(ctx, func(ctx context.Context) (*clientv3.GetResponse, error) {
+		return r.client.Get(ctx, key)
+	})
 	if err != nil {
 		return err
 	}
@@ -39,7 +41,9 @@ func (r *Registry) loadGeneration(ctx context.Context) error {
 			return fmt.Errorf("the site's first start needs its link: %w", err)
 		}
 		unset := clientv3.Compare(clientv3.CreateRevision(key), "=", 0)
-		_, err = r.client.Txn(ctx).If(unset).Then(clientv3.OpPut(key, strconv.FormatUint(next, 10))).Commit()
+		_, err = hedged(ctx, func(ctx context.Context) (*clientv3.TxnResponse, error) {
+			return r.client.Txn(ctx).If(unset).Then(clientv3.OpPut(key, strconv.FormatUint(next, 10))).Commit()
+		})
 		if err != nil {
 			return err
 		}
