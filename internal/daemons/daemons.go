@@ -271,7 +271,7 @@ func (z *Zone) run(ctx context.Context) error {
 	defer closeGateway()
 	served := make(chan error, 1)
 	go func() {
-		z.awaitStart(gatewayCtx)
+		z.awaitStart(ctx)
 		err := ops.Serve(gatewayCtx, z.ln, z.lingering(), z.limits)
 		if errors.Is(err, context.DeadlineExceeded) { // streams may never end by themselves
 			z.log.Warn("closing the requests that are still open after zone.drain_timeout", "err", err)
