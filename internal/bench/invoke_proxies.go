@@ -32,7 +32,6 @@ listen app
 `, []string{"-db", "-f"}},
 	{"caddy", `{
 	admin off
-	persist_config off
 }
 http://%s {
 	bind 127.0.0.1
