@@ -273,6 +273,45 @@ func TestUnmeasuredLinkTakesFewLargeRequests(t *testing.T) {
 	}
 }
 
+func TestTrialGrowsOnlyWhileItsRequestsArriveSoon(t *testing.T) {
+	large := Traffic{Up: Load{Bulk: 2e6, Pulled: true}}
+	for _, c := range []struct {
+		name      string
+		uploadsMs []float64 // for how long the requests of each round delay pings
+		wantCalls int
+	}{
+		{"fast link", []float64{0, 0}, 4},
+		{"link of 16 Mbit/s", []float64{1000}, 2},
+		{"thin link", []float64{8000, 8000}, 1},
+		{"link that was busy once", []float64{8000, 0}, 2},
+	} {
+		p := newPath(2, 2)
+		fill := func() (calls int) { // none of these calls completes
+			for ; p.Takes(large) && calls < 10; calls++ {
+				p.receipt(p.send(large).id, 0, 0)
+			}
+			return calls
+		}
+		calls := fill()
+		for _, uploadMs := range c.uploadsMs {
+			arrivesAt := minus(p.now, -uploadMs)
+			for !p.Takes(large) {
+				p.pass(ms(trialPingInterval))
+				id, _ := p.Ping(p.now)
+				waitMs := 1.0
+				if p.now.Before(arrivesAt) {
+					waitMs = 250
+				}
+				p.receipt(id, waitMs, 0)
+			}
+			calls = fill()
+		}
+		if calls != c.wantCalls {
+			t.Errorf("%s: takes %d requests at once, want %d", c.name, calls, c.wantCalls)
+		}
+	}
+}
+
 func TestPingsAreFrequentOnlyWhileATrialBlocksCalls(t *testing.T) {
 	large := Traffic{Up: Load{Bulk: 5e6, Pulled: true}}
 	p := newPath(2, 2)

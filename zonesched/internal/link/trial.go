@@ -5,7 +5,8 @@ import "time"
 // Only the response to a large request measures the uplink, and further ones would share the link with it and delay
 // that measurement. So a link without one takes few large requests, as in TCP's slow start. The response may be long in
 // coming, or never come. But chunks delay pings on a thin link, so pings without delay show that the requests have
-// arrived, or that the link is fast. The link then takes twice as much.
+// arrived, or that the link is fast. The link then takes twice as much. If the requests have delayed pings for long,
+// they have filled the link, and more at once would only wait for each other. The link then takes as much as before.
 
 const (
 	// firstTrialMB is the bulk data from which the first large requests wait.
@@ -14,12 +15,16 @@ const (
 	trialPings = 4
 	// trialPingInterval is the least time between pings while a trial keeps calls off the link.
 	trialPingInterval = 200 * time.Millisecond
+	// maxTrialUpload is for how long requests may delay pings, if the link is to take more next time. Beyond it, the link
+	// is busy for most of the time, although it idles during the prompt pings.
+	maxTrialUpload = 2 * time.Second
 )
 
 // trial is the bulk data that an unmeasured uplink was given.
 type trial struct {
 	pendingMB, arrivedMB float64
 	flowsAt              time.Time // by when the receiver pulls the latest request
+	delayedAt            time.Time // when the latest ping was sent that was not prompt
 	promptPings          int       // consecutive pings without delay since flowsAt
 	blocks               bool      // it has kept a call off the link since the last ping
 }
@@ -44,12 +49,16 @@ func (tr *trial) send(now time.Time, up Load, rttMs float64) {
 
 func (tr *trial) pinged(sentAt time.Time, waitMs float64) {
 	if !sentAt.After(tr.flowsAt) || waitMs >= chunkMB*assumedPerMB {
+		tr.delayedAt = sentAt
 		tr.promptPings = 0
 		return
 	}
 	tr.promptPings++
-	if tr.promptPings >= trialPings {
-		tr.arrivedMB += tr.pendingMB
-		tr.pendingMB = 0
+	if tr.promptPings < trialPings {
+		return
 	}
+	if tr.delayedAt.Sub(tr.flowsAt) <= maxTrialUpload {
+		tr.arrivedMB += tr.pendingMB
+	}
+	tr.pendingMB = 0
 }
