@@ -273,17 +273,18 @@ func TestUnmeasuredLinkTakesFewLargeRequests(t *testing.T) {
 	}
 }
 
-func TestTrialGrowsOnlyWhileItsRequestsArriveSoon(t *testing.T) {
+func TestTrialGrowsOnlyWhileItsRequestsDelayFewPings(t *testing.T) {
 	large := Traffic{Up: Load{Bulk: 2e6, Pulled: true}}
 	for _, c := range []struct {
 		name      string
-		uploadsMs []float64 // for how long the requests of each round delay pings
+		rounds    []string // the pings after each batch of requests: "x" is delayed, and "." is prompt
 		wantCalls int
 	}{
-		{"fast link", []float64{0, 0}, 4},
-		{"link of 16 Mbit/s", []float64{1000}, 2},
-		{"thin link", []float64{8000, 8000}, 1},
-		{"link that was busy once", []float64{8000, 0}, 2},
+		{"fast link", []string{"....", "...."}, 4},
+		{"fast link with jitter", []string{"...x...x...x...x...."}, 2},
+		{"upload of about 2 s", []string{"xxxxxxxx...."}, 2},
+		{"thin link", []string{"xxxxxxxxx....", "xx.xx.xx.xx.xx...."}, 1},
+		{"link that was busy once", []string{"xxxxxxxxx....", "...."}, 2},
 	} {
 		p := newPath(2, 2)
 		fill := func() (calls int) { // none of these calls completes
@@ -293,16 +294,14 @@ func TestTrialGrowsOnlyWhileItsRequestsArriveSoon(t *testing.T) {
 			return calls
 		}
 		calls := fill()
-		for _, uploadMs := range c.uploadsMs {
-			arrivesAt := minus(p.now, -uploadMs)
-			for !p.Takes(large) {
+		for _, pings := range c.rounds {
+			for _, ping := range pings {
+				if p.Takes(large) {
+					t.Fatalf("%s: takes a request before the end of %q", c.name, pings)
+				}
 				p.pass(ms(trialPingInterval))
 				id, _ := p.Ping(p.now)
-				waitMs := 1.0
-				if p.now.Before(arrivesAt) {
-					waitMs = 250
-				}
-				p.receipt(id, waitMs, 0)
+				p.receipt(id, map[rune]float64{'.': 1, 'x': 250}[ping], 0)
 			}
 			calls = fill()
 		}

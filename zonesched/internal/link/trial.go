@@ -5,7 +5,7 @@ import "time"
 // Only the response to a large request measures the uplink, and further ones would share the link with it and delay
 // that measurement. So a link without one takes few large requests, as in TCP's slow start. The response may be long in
 // coming, or never come. But chunks delay pings on a thin link, so pings without delay show that the requests have
-// arrived, or that the link is fast. The link then takes twice as much. If the requests have delayed pings for long,
+// arrived, or that the link is fast. The link then takes twice as much. If the requests have delayed many pings,
 // they have filled the link, and more at once would only wait for each other. The link then takes as much as before.
 
 const (
@@ -15,16 +15,16 @@ const (
 	trialPings = 4
 	// trialPingInterval is the least time between pings while a trial keeps calls off the link.
 	trialPingInterval = 200 * time.Millisecond
-	// maxTrialUpload is for how long requests may delay pings, if the link is to take more next time. Beyond it, the link
-	// is busy for most of the time, although it idles during the prompt pings.
-	maxTrialUpload = 2 * time.Second
+	// maxDelayedPings is how many pings the requests may delay, if the link is to take more next time. With more, it is
+	// busy for most of the time, although it idles during the prompt pings. A limit on time would mistake jitter for that.
+	maxDelayedPings = 2 * trialPings
 )
 
 // trial is the bulk data that an unmeasured uplink was given.
 type trial struct {
 	pendingMB, arrivedMB float64
 	flowsAt              time.Time // by when the receiver pulls the latest request
-	delayedAt            time.Time // when the latest ping was sent that was not prompt
+	delayedPings         int       // all pings with delay since flowsAt
 	promptPings          int       // consecutive pings without delay since flowsAt
 	blocks               bool      // it has kept a call off the link since the last ping
 }
@@ -43,13 +43,17 @@ func (tr *trial) send(now time.Time, up Load, rttMs float64) {
 	if mb(up.Bulk) >= minBulkSampleMB {
 		tr.pendingMB += mb(up.Bulk)
 		tr.flowsAt = minus(now, -(1+pullRounds)*rttMs)
+		tr.delayedPings = 0
 		tr.promptPings = 0
 	}
 }
 
 func (tr *trial) pinged(sentAt time.Time, waitMs float64) {
-	if !sentAt.After(tr.flowsAt) || waitMs >= chunkMB*assumedPerMB {
-		tr.delayedAt = sentAt
+	if !sentAt.After(tr.flowsAt) {
+		return
+	}
+	if waitMs >= chunkMB*assumedPerMB {
+		tr.delayedPings++
 		tr.promptPings = 0
 		return
 	}
@@ -57,7 +61,7 @@ func (tr *trial) pinged(sentAt time.Time, waitMs float64) {
 	if tr.promptPings < trialPings {
 		return
 	}
-	if tr.delayedAt.Sub(tr.flowsAt) <= maxTrialUpload {
+	if tr.delayedPings <= maxDelayedPings {
 		tr.arrivedMB += tr.pendingMB
 	}
 	tr.pendingMB = 0
