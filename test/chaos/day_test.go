@@ -347,7 +347,7 @@ func (c *call) usedMachineOf(day *dayLayout, e *event, runs []run) bool {
 	ranThere := slices.ContainsFunc(runs, func(r run) bool { return r.node == e.node })
 	sentThere := hasNode && len(runs) == 0 && strings.Contains(c.err.Error(), "its node was lost")
 	// A nested call passes the gateway of its caller's leader.
-	nestedThere := c.variant == nested && strings.Contains(c.err.Error(), "nested call: 503") &&
+	nestedThere := c.nestedCallFailed() &&
 		slices.ContainsFunc(runs, func(r run) bool { return r.in(e.node[:strings.Index(e.node, "-")]) })
 	return overlaps && (c.gateway == e.node || ranThere || sentThere || nestedThere)
 }

@@ -41,6 +41,7 @@ type call struct {
 	took       time.Duration // of an asynchronous call: until it was accepted
 	work       time.Duration // how long its function runs
 	accepted   bool          // an asynchronous call was accepted
+	recorded   bool          // an asynchronous call has a final record, of a success or of a failure
 	result     string        // the function returns the key
 	err        error         // nil: it succeeded
 	uncoded    bool          // the error has no code
@@ -123,9 +124,11 @@ func judge(calls []call, runs []run, events []event) *verdict {
 			broken("ran %d times", n)
 		}
 		switch {
-		case c.kind == async && c.accepted && c.err != nil:
+		case c.kind == async && c.accepted && c.err != nil && !c.recorded:
 			v.lost++
 			broken("was accepted and lost: %v", c.err)
+		case c.recorded && c.err != nil && !c.nestedCallFailed():
+			broken("was accepted and failed: %v", c.err)
 		case c.err == nil && n == 0 && (c.kind != async || c.accepted):
 			broken("succeeded but never ran")
 		case c.err == nil && c.result != c.key && (c.kind != async || c.accepted):
@@ -179,6 +182,12 @@ func (c *call) retriedCallers(callers []run, events []event) (n int) {
 		}
 	}
 	return n
+}
+
+// nestedCallFailed reports whether the calling function ran, and returned the 503 of its nested call as its own error.
+// A nested call has no key, so it fails with its node. By default, a function error is final for an asynchronous call.
+func (c *call) nestedCallFailed() bool {
+	return c.variant == nested && c.err != nil && strings.Contains(c.err.Error(), "nested call: 503")
 }
 
 // mayRunAgain reports whether the call may have another run after r.

@@ -23,6 +23,9 @@ func TestJudge(t *testing.T) {
 	failed := errors.New("unavailable")
 	two := func(again ...run) []run { return append(once[:1:1], again...) }
 	succeeded := func(k kind) call { return call{kind: k, accepted: true, result: "k"} }
+	recorded := func(v variant, message string) call {
+		return call{kind: async, variant: v, accepted: true, recorded: true, err: errors.New(message)}
+	}
 	for name, c := range map[string]struct {
 		call   call
 		runs   []run
@@ -79,6 +82,9 @@ func TestJudge(t *testing.T) {
 			[]run{ran("n1", 100, 200), ran("n2", 14000, 14100)}, nil, "ran 2 times",
 		},
 		"accepted, no record":        {call{kind: async, accepted: true, err: failed}, once, nil, "lost"},
+		"accepted, then failed":      {recorded(direct, "its node was lost"), nil, nil, "accepted and failed"},
+		"its nested call failed":     {recorded(nested, "nested call: 503"), nil, nil, ""},
+		"failed before nesting":      {recorded(nested, "its node was lost"), nil, nil, "accepted and failed"},
 		"not accepted":               {call{kind: async, err: failed}, nil, nil, ""},
 		"said not to have started":   {call{kind: plain, err: failed, notStarted: true}, nil, nil, ""},
 		"started, but said not to":   {call{kind: plain, err: failed, notStarted: true}, once, nil, "told that it did not"},

@@ -277,6 +277,7 @@ func (l *load) result(c *call) {
 		if z.name != c.zone {
 			continue
 		}
+		var failure error
 		c.err = poller.Wait("ended", func() error {
 			st, err := z.at(0, len(z.gateways)).Result(context.Background(), id)
 			switch {
@@ -287,10 +288,14 @@ func (l *load) result(c *call) {
 			}
 			c.result = string(st.Result)
 			if json.Unmarshal(st.Result, &c.result) != nil || st.Code != "" {
-				c.result = fmt.Sprintf("%s %s %s", st.Code, st.Message, st.Result)
+				failure = fmt.Errorf("%s %s %s", st.Code, st.Message, st.Result)
 			}
 			return nil
 		})
+		if c.err == nil {
+			c.recorded = true
+			c.err = failure
+		}
 	}
 }
 
