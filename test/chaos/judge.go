@@ -100,6 +100,7 @@ func judge(calls []call, runs []run, events []event) *verdict {
 	for _, r := range runs {
 		ran[r.key] = append(ran[r.key], r)
 	}
+	nodeWasLost := slices.ContainsFunc(events, func(e event) bool { return e.node != "" })
 	for i := range calls {
 		c := &calls[i]
 		if len(events) == 0 || c.began.Add(c.took).After(events[0].at) { // earlier errors have other causes
@@ -127,7 +128,7 @@ func judge(calls []call, runs []run, events []event) *verdict {
 		case c.kind == async && c.accepted && c.err != nil && !c.recorded:
 			v.lost++
 			broken("was accepted and lost: %v", c.err)
-		case c.recorded && c.err != nil && !c.nestedCallFailed():
+		case c.recorded && c.err != nil && (!nodeWasLost || !c.nestedCallFailed()):
 			broken("was accepted and failed: %v", c.err)
 		case c.err == nil && n == 0 && (c.kind != async || c.accepted):
 			broken("succeeded but never ran")
