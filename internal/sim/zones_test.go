@@ -104,12 +104,14 @@ func TestZonesShareWithoutLoss(t *testing.T) {
 
 // hops counts the calls that a zone accepted from others. It fails if such a call is forwarded again, or was not
 // granted. A grant replaces the last one to the same zone, unless it has no slots: then the last one stays valid until
-// it expires.
+// it expires. What is left of replaced grants serves only the calls that were sent under them.
 func hops(t *rapid.T, zone int, ttl time.Duration, steps []Step) (taken int) {
 	type grant struct {
-		left    int
-		expires time.Time
+		id            uint64
+		left, earlier int
+		expires       time.Time
 	}
+	issued := uint64(0) // a zone numbers its grants that have slots
 	guests := map[string]bool{}
 	grants := map[string]grant{} // by receiving zone
 	for i := range steps {
@@ -122,7 +124,9 @@ func hops(t *rapid.T, zone int, ttl time.Duration, steps []Step) (taken int) {
 				t.Fatalf("zone %d forwards call %s to %s, although it came from another zone", zone, id, to)
 			}
 			if _, err := fmt.Sscanf(a, "grant to %s slots=%d", &to, &slots); err == nil && slots > 0 {
-				grants[to] = grant{slots, s.At.Add(ttl)}
+				issued++
+				replaced := grants[to]
+				grants[to] = grant{id: issued, left: slots, earlier: replaced.earlier + replaced.left, expires: s.At.Add(ttl)}
 			}
 			refused = refused || strings.HasPrefix(a, "answer ") && s.Event.Kind == zonesched.EvArrive &&
 				strings.HasPrefix(a, "answer "+s.Event.Call.ID+" ")
@@ -131,7 +135,12 @@ func hops(t *rapid.T, zone int, ttl time.Duration, steps []Step) (taken int) {
 			guests[c.ID] = true
 			taken++
 			g := grants[c.Forwarded]
-			if g.left--; g.left < 0 || !s.At.Before(g.expires) {
+			if s.Event.GrantID < g.id && g.earlier > 0 {
+				g.earlier--
+			} else {
+				g.left--
+			}
+			if g.left < 0 || !s.At.Before(g.expires) {
 				t.Fatalf("zone %d accepted call %s from zone %s at %v, but its last grant had %d calls left until %v",
 					zone, c.ID, c.Forwarded, s.At, g.left+1, g.expires)
 			}
