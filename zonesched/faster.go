@@ -29,6 +29,7 @@ type remotes struct {
 	unrouted  routeState // of the calls without a route
 	awayMs    float64    // what calls have spent on links since the version last ran here, see avoidsStart
 	failsHere bool       // a call has failed in this zone
+	staleness staleness
 }
 
 const (

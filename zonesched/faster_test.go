@@ -74,8 +74,12 @@ func (w *twoZones) call(predictedMs int64, change ...func(*api.Invocation)) reco
 			ID: id, Code: w.code, Timing: wire.Timing{Zone: "core", RunMs: runMs * w.there, QueueMs: w.queueMs},
 		}})
 	} else {
+		echo := find(w.acts, ActRun, id).Run.Echo
 		w.after(duration(runMs * w.here))
-		w.done(id, "a", func(c *wire.Completion) { c.RunMs = runMs * w.here })
+		w.done(id, "a", func(c *wire.Completion) {
+			c.RunMs = runMs * w.here
+			c.Echo = echo
+		})
 	}
 	d, _ := w.view().Decision(id)
 	if !d.Ended {

@@ -140,11 +140,16 @@ func (r *remote) expectedWaitMs(now time.Time) float64 {
 	return r.waitMs.v * math.Exp2(-ms(now.Sub(r.respondedAt))/ms(waitHalfLife))
 }
 
+func (r *remote) discardSpeed() {
+	r.lnRatio.n = 0
+	r.lnSquare.n = 0
+}
+
 // responded learns from the result of a forwarded call.
 func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	t := &a.Timing
 	if now.Sub(r.ranAt) > speedTTL {
-		r.lnRatio.n, r.lnSquare.n = 0, 0
+		r.discardSpeed()
 	}
 	wait, lnRatio := t.QueueMs+t.DelayMs+t.NetMs, 0.0                // a zone that fails calls is not faster
 	compares := c.speedSample.runMs > 0 && !a.Rejected && !a.Streams // only the other zone knows how long a stream takes
@@ -171,6 +176,9 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	r.waitMs.v, r.respondedAt = r.expectedWaitMs(now), now
 	if a.Rejected || !t.AwaitedCode { // like a first start, that does not recur
 		r.waitMs.add(wait)
+	}
+	if s := &c.fn.remotes.staleness; c.run.at.Before(s.detectedAt) && s.explains(lnRatio) {
+		compares = false
 	}
 	if compares {
 		lnRatio = min(max(lnRatio, -maxLnRatio), maxLnRatio)

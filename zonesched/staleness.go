@@ -1,0 +1,62 @@
+package zonesched
+
+import (
+	"math"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// The speed of another zone is measured against the prediction for this one. If a function's calls become longer
+// everywhere, that prediction lags behind, and so every other zone looks slower. Such a zone then gets too few calls to
+// correct the error, even while this one is overloaded. So when runs in an edge zone show that the prediction is stale,
+// the zone discards the measurements that this error explains. A zone that is slower still keeps its speed, and so does
+// a faster one.
+
+const (
+	// An overrun takes overrunFactor times its prediction, and exceeds it by overrunSigmas standard deviations. Without
+	// the latter, the long calls of a function whose run time varies would count.
+	overrunFactor, overrunSigmas = 2, 2
+	// staleOverruns is how many overruns in a row show that a prediction is stale. One is enough for a prediction that
+	// rests on few runs, since those may have been quick checks after a deployment.
+	staleOverruns = 3
+	// explainedFactor is by how much another zone's ratio may exceed the error that explains it.
+	explainedFactor = 2
+)
+
+// staleness tracks whether the prediction for a function version is too short.
+type staleness struct {
+	overruns   int       // in a row
+	detectedAt time.Time // calls that left before this time have a stale prediction
+	lnError    float64   // ln(run time / prediction) of the overrun at detectedAt
+}
+
+// explains reports whether a zone with this ln ratio looks slower only because of the stale prediction.
+func (s *staleness) explains(lnRatio float64) bool {
+	return lnRatio > 0 && lnRatio < s.lnError+math.Log(explainedFactor)
+}
+
+// checkStaleness compares a call that has run here with its prediction.
+func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
+	if !c.atEdge() {
+		return
+	}
+	s := &c.fn.remotes.staleness
+	lnError := api.LnMs(m.RunMs) - m.Echo.AveragesMu
+	if lnError < max(math.Log(overrunFactor), overrunSigmas*m.Echo.Sigma) {
+		s.overruns = 0
+		return
+	}
+	s.overruns++
+	if s.overruns < staleOverruns && c.fn.runMs.n >= reliableCalls {
+		return
+	}
+	s.detectedAt = now
+	s.lnError = lnError
+	for i := range c.fn.remotes.zones {
+		if r := &c.fn.remotes.zones[i]; s.explains(r.lnRatio.v) {
+			r.discardSpeed()
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package zonesched
+
+import (
+	"testing"
+	"time"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+)
+
+// measuredCore is a zone that has run f localRuns times, and has measured the given ratio in the core.
+func measuredCore(t *testing.T, tier func(*Config), localRuns int, lnRatio float64) (*twoZones, *remote) {
+	t.Helper()
+	w := newTwoZones(t, 1, tier)
+	w.spread = 0
+	w.step(&Event{Kind: EvPredictor, Predictor: knowsRoutes{}})
+	w.redeploy(true, func(*api.Function) {})
+	w.calls(localRuns, shortMs)
+	r := w.z.fleet.fns["t/f"].addRemote("core")
+	r.ranAt = w.now
+	for range settledSamples {
+		r.lnRatio.add(lnRatio)
+		r.lnSquare.add(lnRatio * lnRatio)
+	}
+	return w, r
+}
+
+// shortMs is the prediction of a call that stays, since it is shorter than a round trip.
+const shortMs = 10
+
+func TestAStalePredictionDiscardsOnlyTheSpeedsThatItExplains(t *testing.T) {
+	const slower, muchSlower, faster = 1, 2.5, -2
+	for name, c := range map[string]struct {
+		tier      func(*Config)
+		localRuns int
+		lnRatio   float64
+		runs      []float64 // in proportion to the prediction
+		discards  bool
+	}{
+		"after a quick check":            {atTheEdge, 1, slower, []float64{20}, true},
+		"calls become longer":            {atTheEdge, 30, slower, []float64{3, 3, 3}, true},
+		"a good early prediction":        {atTheEdge, 1, slower, []float64{1, 1.5, 1.5, 1.5}, false},
+		"scattered long calls":           {atTheEdge, 30, slower, []float64{20, 20, 1, 20, 20}, false},
+		"calls become shorter":           {atTheEdge, 30, slower, []float64{0.1, 0.1, 0.1}, false},
+		"the other zone is slower still": {atTheEdge, 30, muchSlower, []float64{3, 3, 3}, false},
+		"the other zone is faster":       {atTheEdge, 30, faster, []float64{3, 3, 3}, false},
+		"the zone is not at a site":      {func(*Config) {}, 30, slower, []float64{3, 3, 3}, false},
+	} {
+		w, r := measuredCore(t, c.tier, c.localRuns, c.lnRatio)
+		for _, here := range c.runs {
+			w.here = here
+			if d := w.call(shortMs); d.Forward.Zone != "" {
+				t.Fatalf("%s: %s", name, d.Explain())
+			}
+		}
+		if ratio := r.ratio(w.now); (ratio == 1) != c.discards {
+			t.Errorf("%s: the ratio is %.2f", name, ratio)
+		}
+	}
+}
+
+func TestTheLongCallsOfAVaryingFunctionAreNoOverruns(t *testing.T) {
+	w, r := measuredCore(t, atTheEdge, 30, 1)
+	w.step(&Event{Kind: EvPredictor, Predictor: knowsSpread{}})
+	w.here = 4
+	w.calls(2*staleOverruns, shortMs)
+	if r.ratio(w.now) == 1 {
+		t.Error("the ratio was discarded")
+	}
+}
+
+// knowsSpread is knowsRoutes for a function whose run time varies widely.
+type knowsSpread struct{ knowsRoutes }
+
+func (p knowsSpread) Estimate(req *api.Request, cands []api.Candidate, out []api.Estimate) {
+	p.knowsRoutes.Estimate(req, cands, out)
+	for i := range cands {
+		out[i].Sigma = 1
+	}
+}
+
+func TestACallThatLeftWithAStalePredictionCountsOnlyIfItIsSlowerStill(t *testing.T) {
+	for runMs, samples := range map[float64]uint32{1800: 0, 9000: 1} {
+		w := learnedEdge(t)
+		if !w.leaves("early") {
+			t.Fatal("the call has stayed")
+		}
+		w.here = 3
+		w.calls(staleOverruns, shortMs)
+		w.after(time.Second)
+		w.step(&Event{Kind: EvForwardDone, ID: "early", Response: &wire.Response{
+			ID: "early", Timing: wire.Timing{Zone: "core", RunMs: runMs},
+		}})
+		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != samples {
+			t.Errorf("a run of %v ms has left %d samples, want %d", runMs, r.lnRatio.n, samples)
+		}
+	}
+}
