@@ -40,6 +40,7 @@ type twoZones struct {
 	queueMs, load float64
 	stallMs       float64 // on the link, for the next forwarded call only
 	code          api.Code
+	turn          wire.Turn // of the calls that run here
 	price         *float64
 	spread        float64 // of ln run time
 	rng           *rand.Rand
@@ -79,6 +80,7 @@ func (w *twoZones) call(predictedMs int64, change ...func(*api.Invocation)) reco
 		w.done(id, "a", func(c *wire.Completion) {
 			c.RunMs = runMs * w.here
 			c.Echo = echo
+			c.Turn = w.turn
 		})
 	}
 	d, _ := w.view().Decision(id)

@@ -43,13 +43,15 @@ func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
 		return
 	}
 	s := &c.fn.remotes.staleness
-	lnError := api.LnMs(m.RunMs) - m.Echo.AveragesMu
+	lnError := api.LnMs(sampleOf(m).RunMs) - m.Echo.AveragesMu
 	if lnError < max(math.Log(overrunFactor), overrunSigmas*m.Echo.Sigma) {
 		s.overruns = 0
 		return
 	}
 	s.overruns++
-	if s.overruns < staleOverruns && c.fn.runMs.n >= reliableCalls {
+	hasEvidence := s.overruns >= staleOverruns || c.fn.runMs.n < reliableCalls
+	mayHaveLoaded := m.Turn != wire.TurnLater // a sandbox's first call may be slow for that reason alone
+	if !hasEvidence || mayHaveLoaded {
 		return
 	}
 	s.detectedAt = now

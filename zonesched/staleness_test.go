@@ -69,6 +69,16 @@ func TestTheLongCallsOfAVaryingFunctionAreNoOverruns(t *testing.T) {
 	}
 }
 
+func TestSlowFirstCallsAloneShowNoStalePrediction(t *testing.T) {
+	w, r := measuredCore(t, atTheEdge, 1, 1)
+	w.turn = wire.TurnFirst
+	w.here = 6
+	w.calls(staleOverruns, shortMs)
+	if r.ratio(w.now) == 1 {
+		t.Error("the ratio was discarded")
+	}
+}
+
 // knowsSpread is knowsRoutes for a function whose run time varies widely.
 type knowsSpread struct{ knowsRoutes }
 
