@@ -41,7 +41,13 @@ func TestLargeTableIsNotAnnounced(t *testing.T) {
 		return last.Load()
 	}
 	polltest.Until(t, "the table is left out", func() bool { a := report(); return len(a.Shares) == 0 && a.PullShares })
-	ch := request[wire.CatalogChanges](b, wire.SubjectCatalog, pull("z7", 0))
+	// Zones register concurrently, so the table can be too large before it has this one.
+	var ch wire.CatalogChanges
+	polltest.Until(t, "the table has rows for z7", func() bool {
+		report()
+		ch = request[wire.CatalogChanges](b, wire.SubjectCatalog, pull("z7", 0))
+		return len(ch.Shares) >= 2
+	})
 	if len(ch.Shares) != 2 || ch.SharesRev == 0 {
 		t.Errorf("z7 gets %v at revision %d, want one row from it and one to it", ch.Shares, ch.SharesRev)
 	}
