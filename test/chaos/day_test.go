@@ -301,7 +301,7 @@ func silence(l *load, name string) error {
 	if err := ip("link set " + m.port + " nomaster"); err != nil {
 		return err
 	}
-	l.mark("cut "+name, "", name)
+	l.record(event{what: "cut " + name, node: name, silence: l.c.day.silence})
 	pause(l.c.day.silence)
 	return ip("link set " + m.port + " master hub")
 }

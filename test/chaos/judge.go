@@ -58,9 +58,11 @@ type run struct {
 type event struct {
 	what string
 	zone string // that the fault concerns; "" for all
-	node string // that was killed with its executions, if any
+	node string // that was lost with its executions, if any
 	cut  bool   // the zone lost its link to the others
 	at   time.Time
+	// silence is how long the node's packets were dropped. Unlike a killed node, it still starts what it has received.
+	silence time.Duration
 }
 
 // verdict summarizes the outcomes of the calls.
@@ -211,7 +213,7 @@ func (r *run) cutOffBy(e *event, c *call) bool {
 
 // diedWith reports whether an execution ended with its node, or too shortly before to have been reported.
 func (r *run) diedWith(e *event) bool {
-	return e.node != "" && e.node == r.node && r.began.Before(e.at) &&
+	return e.node != "" && e.node == r.node && r.began.Before(e.at.Add(e.silence)) &&
 		(r.ended.IsZero() || r.ended.After(e.at.Add(-reported)))
 }
 

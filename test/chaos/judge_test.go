@@ -20,6 +20,7 @@ func TestJudge(t *testing.T) {
 	once := []run{ran("n1", 0, 10)}
 	killed := []event{{what: "SIGKILL", zone: "edge", node: "n1", at: at(5000)}}
 	cut := []event{{what: "cut", zone: "edge", cut: true, at: at(5000)}}
+	silenced := []event{{what: "cut n1", node: "n1", at: at(5000), silence: 10 * time.Second}}
 	failed := errors.New("unavailable")
 	two := func(again ...run) []run { return append(once[:1:1], again...) }
 	succeeded := func(k kind) call { return call{kind: k, accepted: true, result: "k"} }
@@ -47,6 +48,15 @@ func TestJudge(t *testing.T) {
 		},
 		"again long after its end": {
 			succeeded(keyed), []run{ran("n1", 100, 200), ran("n2", 5500, 5600)}, killed, "ran 2 times",
+		},
+		"again after a start on a silent node": {
+			succeeded(keyed), []run{ran("n1", 5200, 5300), ran("n2", 8500, 8600)}, silenced, "",
+		},
+		"again after a start on a node that had returned": {
+			succeeded(keyed), []run{ran("n1", 15200, 15300), ran("n2", 18500, 18600)}, silenced, "ran 2 times",
+		},
+		"again after a start on a restarted node": {
+			succeeded(keyed), []run{ran("n1", 5200, 5300), ran("n2", 8500, 8600)}, killed, "ran 2 times",
 		},
 		"again though its node lives": {
 			succeeded(keyed), []run{ran("n2", 4000, 0), ran("n2", 5500, 5600)}, killed, "ran 2 times",
