@@ -29,6 +29,8 @@ type remote struct {
 	failures int
 	// localRuns is how many runs here the prediction of the latest sample was based on.
 	localRuns uint32
+	// slowerSince is when the samples began to show that the zone is slower. It is zero if they do not.
+	slowerSince time.Time
 }
 
 const (
@@ -143,6 +145,7 @@ func (r *remote) expectedWaitMs(now time.Time) float64 {
 func (r *remote) discardSpeed() {
 	r.lnRatio.n = 0
 	r.lnSquare.n = 0
+	r.slowerSince = time.Time{}
 }
 
 // responded learns from the result of a forwarded call.
@@ -192,6 +195,7 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	c.completedThere(r, a)
 	if compares {
 		r.localRuns = c.fn.runMs.n
+		r.noteSlowness(now)
 		c.departure.to.speed.update(now, c.fn.name, r)
 	}
 }

@@ -13,6 +13,10 @@ import (
 // correct the error, even while this one is overloaded. So when runs in an edge zone show that the prediction is stale,
 // the zone discards the measurements that this error explains. A zone that is slower still keeps its speed, and so does
 // a faster one.
+//
+// A zone also keeps its speed if a run here has met its prediction since that zone began to look slower. The prediction
+// was right then, so the difference is real. Without its speed, a slow zone would get overflow again, and calls that
+// time out there bring no samples that could stop that.
 
 const (
 	// An overrun takes overrunFactor times its prediction, and exceeds it by overrunSigmas standard deviations. Without
@@ -27,9 +31,10 @@ const (
 
 // staleness tracks whether the prediction for a function version is too short.
 type staleness struct {
-	overruns   int       // in a row
-	detectedAt time.Time // calls that left before this time have a stale prediction
-	lnError    float64   // ln(run time / prediction) of the overrun at detectedAt
+	overruns    int       // in a row
+	confirmedAt time.Time // when the latest run completed that was no overrun
+	detectedAt  time.Time // calls that left before this time have a stale prediction
+	lnError     float64   // ln(run time / prediction) of the overrun at detectedAt
 }
 
 // explains reports whether a zone with this ln ratio looks slower only because of the stale prediction.
@@ -46,6 +51,7 @@ func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
 	lnError := api.LnMs(sampleOf(m).RunMs) - m.Echo.AveragesMu
 	if lnError < max(math.Log(overrunFactor), overrunSigmas*m.Echo.Sigma) {
 		s.overruns = 0
+		s.confirmedAt = now
 		return
 	}
 	s.overruns++
@@ -57,8 +63,18 @@ func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
 	s.detectedAt = now
 	s.lnError = lnError
 	for i := range c.fn.remotes.zones {
-		if r := &c.fn.remotes.zones[i]; s.explains(r.lnRatio.v) {
+		if r := &c.fn.remotes.zones[i]; r.slowerSince.After(s.confirmedAt) && s.explains(r.lnRatio.v) {
 			r.discardSpeed()
 		}
+	}
+}
+
+// noteSlowness updates slowerSince after a new sample.
+func (r *remote) noteSlowness(now time.Time) {
+	switch {
+	case r.clearLnRatio() <= 0:
+		r.slowerSince = time.Time{}
+	case r.slowerSince.IsZero():
+		r.slowerSince = now
 	}
 }

@@ -17,12 +17,18 @@ func measuredCore(t *testing.T, tier func(*Config), localRuns int, lnRatio float
 	w.redeploy(true, func(*api.Function) {})
 	w.calls(localRuns, shortMs)
 	r := w.z.fleet.fns["t/f"].addRemote("core")
-	r.ranAt = w.now
+	w.after(time.Second)
+	addSamples(w.now, r, lnRatio)
+	r.noteSlowness(w.now)
+	return w, r
+}
+
+func addSamples(now time.Time, r *remote, lnRatio float64) {
+	r.ranAt = now
 	for range settledSamples {
 		r.lnRatio.add(lnRatio)
 		r.lnSquare.add(lnRatio * lnRatio)
 	}
-	return w, r
 }
 
 // shortMs is the prediction of a call that stays, since it is shorter than a round trip.
@@ -41,6 +47,9 @@ func TestAStalePredictionDiscardsOnlyTheSpeedsThatItExplains(t *testing.T) {
 		"calls become longer":            {atTheEdge, 30, slower, []float64{3, 3, 3}, true},
 		"a good early prediction":        {atTheEdge, 1, slower, []float64{1, 1.5, 1.5, 1.5}, false},
 		"scattered long calls":           {atTheEdge, 30, slower, []float64{20, 20, 1, 20, 20}, false},
+		"two long calls":                 {atTheEdge, 30, slower, []float64{20, 20}, false},
+		"a run has confirmed the speed":  {atTheEdge, 30, slower, []float64{1, 3, 3, 3}, false},
+		"an early run has confirmed it":  {atTheEdge, 1, slower, []float64{1, 20}, false},
 		"calls become shorter":           {atTheEdge, 30, slower, []float64{0.1, 0.1, 0.1}, false},
 		"the other zone is slower still": {atTheEdge, 30, muchSlower, []float64{3, 3, 3}, false},
 		"the other zone is faster":       {atTheEdge, 30, faster, []float64{3, 3, 3}, false},
@@ -103,6 +112,31 @@ func TestACallThatLeftWithAStalePredictionCountsOnlyIfItIsSlowerStill(t *testing
 		}})
 		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != samples {
 			t.Errorf("a run of %v ms has left %d samples, want %d", runMs, r.lnRatio.n, samples)
+		}
+	}
+}
+
+// A response sets the time since which a zone looks slower, and further slow ones do not renew it.
+func TestOnlyASlownessThatBeganAfterTheLastGoodPredictionIsDiscarded(t *testing.T) {
+	for _, wasSlower := range []bool{false, true} {
+		w := learnedEdge(t)
+		if !w.leaves("slow") {
+			t.Fatal("the call has stayed")
+		}
+		r := w.z.fleet.fns["t/f"].remoteIn("core")
+		addSamples(w.now, r, 1)
+		if wasSlower {
+			r.noteSlowness(w.now)
+		}
+		w.calls(1, shortMs)
+		w.after(time.Second)
+		w.step(&Event{Kind: EvForwardDone, ID: "slow", Response: &wire.Response{
+			ID: "slow", Timing: wire.Timing{Zone: "core", RunMs: 1800},
+		}})
+		w.here = 3
+		w.calls(staleOverruns, shortMs)
+		if ratio := r.ratio(w.now); (ratio > 1) != wasSlower {
+			t.Errorf("slower before the good prediction: %v, and the ratio is %.2f", wasSlower, ratio)
 		}
 	}
 }
