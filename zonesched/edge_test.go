@@ -215,13 +215,14 @@ func TestZoneSpeed(t *testing.T) {
 		var s zoneSpeed
 		for i, ratio := range c.ratios {
 			ln := math.Log(ratio)
-			s.update(t0, fmt.Sprint(i), &remote{lnRatio: ewma{v: ln, n: uint32(5 + 100*i)}, lnSquare: ewma{v: ln * ln}})
+			measured := speed{lnRatio: ewma{v: ln, n: uint32(5 + 100*i)}, lnSquare: ewma{v: ln * ln}}
+			s.update(t0, fmt.Sprint(i), &remote{speed: measured})
 		}
 		if got := s.ratio(t0); math.Abs(got-c.want) > 1e-9 || s.ratio(t0.Add(2*speedTTL)) != 1 {
 			t.Errorf("%s: ratio %v, want %v until it expires", name, got, c.want)
 		}
 		for i := range 2 * maxSpeedFunctions {
-			s.update(t0, fmt.Sprint("other", i), &remote{lnRatio: ewma{n: 1}})
+			s.update(t0, fmt.Sprint("other", i), &remote{speed: speed{lnRatio: ewma{n: 1}}})
 		}
 		if len(s.functions) != maxSpeedFunctions {
 			t.Errorf("%d functions are remembered", len(s.functions))

@@ -8,18 +8,34 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-// remote is what calls of one function version have measured in another zone.
-type remote struct {
-	zone string
+// speed summarizes samples of how fast another zone runs a function version.
+type speed struct {
 	// lnRatio is ln(run time there / run time predicted here), and lnSquare its square. Each call is compared with its
 	// own prediction, so it does not matter that mostly long calls go there.
 	lnRatio, lnSquare ewma
-	predictedMs       ewma // run time here of the calls that went there
-	waitMs            ewma // queueing, and unexpected cold starts and loads of state there, as of respondedAt
-	respondedAt       time.Time
-	ranAt             time.Time // when a call last succeeded there
-	sentAt            time.Time
-	probes            int // since the last call that went there for speed
+}
+
+func (s *speed) add(lnRatio float64) {
+	lnRatio = min(max(lnRatio, -maxLnRatio), maxLnRatio)
+	s.lnRatio.add(lnRatio)
+	s.lnSquare.add(lnRatio * lnRatio)
+}
+
+func (s *speed) reset() {
+	s.lnRatio.n = 0
+	s.lnSquare.n = 0
+}
+
+// remote is what calls of one function version have measured in another zone.
+type remote struct {
+	zone string
+	speed
+	predictedMs ewma // run time here of the calls that went there
+	waitMs      ewma // queueing, and unexpected cold starts and loads of state there, as of respondedAt
+	respondedAt time.Time
+	ranAt       time.Time // when a call last succeeded there
+	sentAt      time.Time
+	probes      int // since the last call that went there for speed
 
 	// The rest is only for calls at the edge, see edge.go.
 	lastID string // of the latest call that went there
@@ -31,6 +47,8 @@ type remote struct {
 	localRuns uint32
 	// slowerSince is when the samples began to show that the zone is slower. It is zero if they do not.
 	slowerSince time.Time
+	// suspended has the samples that a stale prediction may explain, see staleness.go.
+	suspended speed
 }
 
 const (
@@ -78,7 +96,8 @@ func (f *function) addRemote(zone string) *remote {
 		}
 	}
 	mean := ewma{w: 2. / (speedMemory + 1)}
-	*oldest = remote{zone: zone, lnRatio: mean, lnSquare: mean, predictedMs: mean, waitMs: ewma{w: .2}}
+	unknown := speed{lnRatio: mean, lnSquare: mean}
+	*oldest = remote{zone: zone, speed: unknown, suspended: unknown, predictedMs: mean, waitMs: ewma{w: .2}}
 	return oldest
 }
 
@@ -143,8 +162,8 @@ func (r *remote) expectedWaitMs(now time.Time) float64 {
 }
 
 func (r *remote) discardSpeed() {
-	r.lnRatio.n = 0
-	r.lnSquare.n = 0
+	r.speed.reset()
+	r.suspended.reset()
 	r.slowerSince = time.Time{}
 }
 
@@ -180,13 +199,12 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	if a.Rejected || !t.AwaitedCode { // like a first start, that does not recur
 		r.waitMs.add(wait)
 	}
-	if s := &c.fn.remotes.staleness; c.run.at.Before(s.detectedAt) && s.explains(lnRatio) {
+	if s := &c.fn.remotes.staleness; compares && c.run.at.Before(s.detectedAt) && s.explains(lnRatio) {
+		r.suspended.add(lnRatio)
 		compares = false
 	}
 	if compares {
-		lnRatio = min(max(lnRatio, -maxLnRatio), maxLnRatio)
-		r.lnRatio.add(lnRatio)
-		r.lnSquare.add(lnRatio * lnRatio)
+		r.speed.add(lnRatio)
 		r.predictedMs.add(c.speedSample.runMs)
 	}
 	if !c.atEdge() {

@@ -11,12 +11,14 @@ import (
 // The speed of another zone is measured against the prediction for this one. If a function's calls become longer
 // everywhere, that prediction lags behind, and so every other zone looks slower. Such a zone then gets too few calls to
 // correct the error, even while this one is overloaded. So when runs in an edge zone show that the prediction is stale,
-// the zone discards the measurements that this error explains. A zone that is slower still keeps its speed, and so does
-// a faster one.
+// the zone suspends the samples that this error explains, and measures again. A zone that is slower still keeps its
+// speed, and so does a faster one.
 //
-// A zone also keeps its speed if a run here has met its prediction since that zone began to look slower. The prediction
-// was right then, so the difference is real. Without its speed, a slow zone would get overflow again, and calls that
-// time out there bring no samples that could stop that.
+// A few long calls look the same, and then the mistake is costly: a slow zone gets overflow again, and calls that time
+// out there bring no samples that could stop that. Two rules limit this:
+//
+//   - A zone keeps its speed if a run here has been no overrun since that zone began to look slower.
+//   - When a run here is short again, the suspended samples return, unless enough new ones have replaced them.
 
 const (
 	// An overrun takes overrunFactor times its prediction, and exceeds it by overrunSigmas standard deviations. Without
@@ -35,6 +37,7 @@ type staleness struct {
 	confirmedAt time.Time // when the latest run completed that was no overrun
 	detectedAt  time.Time // calls that left before this time have a stale prediction
 	lnError     float64   // ln(run time / prediction) of the overrun at detectedAt
+	shortLnMs   float64   // a run below this is nearer to that overrun's prediction than to its run time
 }
 
 // explains reports whether a zone with this ln ratio looks slower only because of the stale prediction.
@@ -48,10 +51,14 @@ func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
 		return
 	}
 	s := &c.fn.remotes.staleness
-	lnError := api.LnMs(sampleOf(m).RunMs) - m.Echo.AveragesMu
+	lnMs := api.LnMs(sampleOf(m).RunMs)
+	lnError := lnMs - m.Echo.AveragesMu
 	if lnError < max(math.Log(overrunFactor), overrunSigmas*m.Echo.Sigma) {
 		s.overruns = 0
 		s.confirmedAt = now
+		if lnMs < s.shortLnMs {
+			c.fn.remotes.restoreSpeeds(now)
+		}
 		return
 	}
 	s.overruns++
@@ -62,11 +69,34 @@ func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
 	}
 	s.detectedAt = now
 	s.lnError = lnError
+	s.shortLnMs = lnMs - lnError/2
 	for i := range c.fn.remotes.zones {
 		if r := &c.fn.remotes.zones[i]; r.slowerSince.After(s.confirmedAt) && s.explains(r.lnRatio.v) {
-			r.discardSpeed()
+			r.suspendSpeed()
 		}
 	}
+}
+
+func (r *remote) suspendSpeed() {
+	if !r.lacksReplacement() {
+		r.suspended = r.speed
+	}
+	r.speed.reset()
+	r.slowerSince = time.Time{}
+}
+
+func (a *remotes) restoreSpeeds(now time.Time) {
+	for i := range a.zones {
+		if r := &a.zones[i]; r.lacksReplacement() {
+			r.speed = r.suspended
+			r.noteSlowness(now)
+		}
+	}
+}
+
+// lacksReplacement reports whether there are suspended samples, and too few new ones to replace them.
+func (r *remote) lacksReplacement() bool {
+	return r.lnRatio.n < min(r.suspended.lnRatio.n, minSpeedSamples)
 }
 
 // noteSlowness updates slowerSince after a new sample.

@@ -26,8 +26,7 @@ func measuredCore(t *testing.T, tier func(*Config), localRuns int, lnRatio float
 func addSamples(now time.Time, r *remote, lnRatio float64) {
 	r.ranAt = now
 	for range settledSamples {
-		r.lnRatio.add(lnRatio)
-		r.lnSquare.add(lnRatio * lnRatio)
+		r.speed.add(lnRatio)
 	}
 }
 
@@ -48,6 +47,9 @@ func TestAStalePredictionDiscardsOnlyTheSpeedsThatItExplains(t *testing.T) {
 		"a good early prediction":        {atTheEdge, 1, slower, []float64{1, 1.5, 1.5, 1.5}, false},
 		"scattered long calls":           {atTheEdge, 30, slower, []float64{20, 20, 1, 20, 20}, false},
 		"two long calls":                 {atTheEdge, 30, slower, []float64{20, 20}, false},
+		"calls are short again":          {atTheEdge, 30, slower, []float64{3, 3, 3, 1}, false},
+		"an early long call was alone":   {atTheEdge, 1, slower, []float64{20, 1}, false},
+		"calls stay rather long":         {atTheEdge, 30, slower, []float64{3, 3, 3, 1.9}, true},
 		"a run has confirmed the speed":  {atTheEdge, 30, slower, []float64{1, 3, 3, 3}, false},
 		"an early run has confirmed it":  {atTheEdge, 1, slower, []float64{1, 20}, false},
 		"calls become shorter":           {atTheEdge, 30, slower, []float64{0.1, 0.1, 0.1}, false},
@@ -113,6 +115,14 @@ func TestACallThatLeftWithAStalePredictionCountsOnlyIfItIsSlowerStill(t *testing
 		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != samples {
 			t.Errorf("a run of %v ms has left %d samples, want %d", runMs, r.lnRatio.n, samples)
 		}
+		w.here = 1
+		w.z.peers.grants["core"].speed = zoneSpeed{} // or the next call would leave by the earlier version's speed
+		if d := w.call(shortMs); d.Forward.Zone != "" {
+			t.Fatal(d.Explain())
+		}
+		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != 1 || r.lnRatio.v < 1 {
+			t.Errorf("a run of %v ms does not count when calls are short again: %+v", runMs, r.lnRatio)
+		}
 	}
 }
 
@@ -138,5 +148,35 @@ func TestOnlyASlownessThatBeganAfterTheLastGoodPredictionIsDiscarded(t *testing.
 		if ratio := r.ratio(w.now); (ratio > 1) != wasSlower {
 			t.Errorf("slower before the good prediction: %v, and the ratio is %.2f", wasSlower, ratio)
 		}
+	}
+}
+
+func TestSuspendedSamplesReturnOnlyIfTooFewNewOnesReplaceThem(t *testing.T) {
+	for samples, returns := range map[int]bool{minSpeedSamples - 1: true, minSpeedSamples: false} {
+		w, r := measuredCore(t, atTheEdge, 30, 1)
+		w.here = 3
+		w.calls(staleOverruns, shortMs)
+		for range samples {
+			r.speed.add(0)
+		}
+		w.here = 1
+		w.calls(1, shortMs)
+		if ratio := r.ratio(w.now); (ratio > 1) != returns {
+			t.Errorf("after %d new samples, the ratio is %.2f", samples, ratio)
+		}
+	}
+}
+
+func TestAFewNewSlowSamplesDoNotDisplaceTheSuspendedOnes(t *testing.T) {
+	w, r := measuredCore(t, atTheEdge, 30, 1)
+	w.here = 20
+	w.calls(staleOverruns, shortMs)
+	r.speed.add(2)
+	r.noteSlowness(w.now)
+	w.calls(1, shortMs)
+	w.here = 1
+	w.calls(1, shortMs)
+	if r.lnRatio.n != settledSamples {
+		t.Errorf("%d samples have returned, want %d", r.lnRatio.n, settledSamples)
 	}
 }
