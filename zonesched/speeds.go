@@ -15,13 +15,13 @@ type speed struct {
 	lnRatio, lnSquare ewma
 }
 
-func (s *speed) add(lnRatio float64) {
+func (s *speed) addSample(lnRatio float64) {
 	lnRatio = min(max(lnRatio, -maxLnRatio), maxLnRatio)
 	s.lnRatio.add(lnRatio)
 	s.lnSquare.add(lnRatio * lnRatio)
 }
 
-func (s *speed) reset() {
+func (s *speed) dropSamples() {
 	s.lnRatio.n = 0
 	s.lnSquare.n = 0
 }
@@ -162,8 +162,8 @@ func (r *remote) expectedWaitMs(now time.Time) float64 {
 }
 
 func (r *remote) discardSpeed() {
-	r.speed.reset()
-	r.suspended.reset()
+	r.dropSamples()
+	r.suspended.dropSamples()
 	r.slowerSince = time.Time{}
 }
 
@@ -199,12 +199,11 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	if a.Rejected || !t.AwaitedCode { // like a first start, that does not recur
 		r.waitMs.add(wait)
 	}
-	if s := &c.fn.remotes.staleness; compares && c.run.at.Before(s.detectedAt) && s.explains(lnRatio) {
-		r.suspended.add(lnRatio)
+	if s := &c.fn.remotes.staleness; c.run.at.Before(s.detectedAt) && s.explains(lnRatio) {
 		compares = false
 	}
 	if compares {
-		r.speed.add(lnRatio)
+		r.addSample(lnRatio)
 		r.predictedMs.add(c.speedSample.runMs)
 	}
 	if !c.atEdge() {

@@ -19,6 +19,9 @@ import (
 //
 //   - A zone keeps its speed if a run here has been no overrun since that zone began to look slower.
 //   - When a run here is short again, the suspended samples return, unless enough new ones have replaced them.
+//
+// Samples that were still in flight are dropped instead. Their calls ran beside the overrun, so they were probably long
+// too, and a single health check must not bring them back.
 
 const (
 	// An overrun takes overrunFactor times its prediction, and exceeds it by overrunSigmas standard deviations. Without
@@ -81,7 +84,7 @@ func (r *remote) suspendSpeed() {
 	if !r.lacksReplacement() {
 		r.suspended = r.speed
 	}
-	r.speed.reset()
+	r.dropSamples()
 	r.slowerSince = time.Time{}
 }
 

@@ -26,7 +26,7 @@ func measuredCore(t *testing.T, tier func(*Config), localRuns int, lnRatio float
 func addSamples(now time.Time, r *remote, lnRatio float64) {
 	r.ranAt = now
 	for range settledSamples {
-		r.speed.add(lnRatio)
+		r.addSample(lnRatio)
 	}
 }
 
@@ -120,8 +120,8 @@ func TestACallThatLeftWithAStalePredictionCountsOnlyIfItIsSlowerStill(t *testing
 		if d := w.call(shortMs); d.Forward.Zone != "" {
 			t.Fatal(d.Explain())
 		}
-		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != 1 || r.lnRatio.v < 1 {
-			t.Errorf("a run of %v ms does not count when calls are short again: %+v", runMs, r.lnRatio)
+		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != samples {
+			t.Errorf("after a short call, a run of %v ms has left %d samples, want %d", runMs, r.lnRatio.n, samples)
 		}
 	}
 }
@@ -157,7 +157,7 @@ func TestSuspendedSamplesReturnOnlyIfTooFewNewOnesReplaceThem(t *testing.T) {
 		w.here = 3
 		w.calls(staleOverruns, shortMs)
 		for range samples {
-			r.speed.add(0)
+			r.addSample(0)
 		}
 		w.here = 1
 		w.calls(1, shortMs)
@@ -171,7 +171,7 @@ func TestAFewNewSlowSamplesDoNotDisplaceTheSuspendedOnes(t *testing.T) {
 	w, r := measuredCore(t, atTheEdge, 30, 1)
 	w.here = 20
 	w.calls(staleOverruns, shortMs)
-	r.speed.add(2)
+	r.addSample(2)
 	r.noteSlowness(w.now)
 	w.calls(1, shortMs)
 	w.here = 1
