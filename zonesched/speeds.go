@@ -45,6 +45,8 @@ type remote struct {
 	failures int
 	// localRuns is how many runs here the prediction of the latest sample was based on.
 	localRuns uint32
+	// latestLnRatio is the sample of the latest call that succeeded there, even if it was dropped.
+	latestLnRatio float64
 	// slowerSince is when the samples began to show that the zone is slower. It is zero if they do not.
 	slowerSince time.Time
 	// suspended has the samples that a stale prediction may explain, see staleness.go.
@@ -164,6 +166,7 @@ func (r *remote) expectedWaitMs(now time.Time) float64 {
 func (r *remote) discardSpeed() {
 	r.dropSamples()
 	r.suspended.dropSamples()
+	r.latestLnRatio = 0
 	r.slowerSince = time.Time{}
 }
 
@@ -199,21 +202,46 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	if a.Rejected || !t.AwaitedCode { // like a first start, that does not recur
 		r.waitMs.add(wait)
 	}
-	if s := &c.fn.remotes.staleness; c.run.at.Before(s.detectedAt) && s.explains(lnRatio) {
-		compares = false
-	}
 	if compares {
-		r.addSample(lnRatio)
-		r.predictedMs.add(c.speedSample.runMs)
+		r.latestLnRatio = lnRatio
+		r.measured(now, c, lnRatio)
 	}
-	if !c.atEdge() {
+	if c.atEdge() {
+		c.completedThere(r, a)
+	}
+}
+
+// measured adds the sample of a forwarded call, unless it only shows that the call's prediction was stale.
+func (r *remote) measured(now time.Time, c *call, lnRatio float64) {
+	if s := &c.fn.remotes.staleness; s.wasStaleAt(c.run.at) && s.explains(lnRatio) {
 		return
 	}
-	c.completedThere(r, a)
-	if compares {
+	r.addSample(lnRatio)
+	r.predictedMs.add(c.speedSample.runMs)
+	if c.atEdge() {
 		r.localRuns = c.fn.runMs.n
 		r.noteSlowness(now)
 		c.departure.to.speed.update(now, c.fn.name, r)
+	}
+}
+
+// measureTimeout learns from a forwarded call that has ended with this code. If callers time out at a slow hub, no call
+// succeeds there, so the hub would never get the samples that keep overflow away.
+//
+// The time until the timeout is a lower bound of the run time only if the call ran all that time. It may instead have
+// waited for a cold start or a cut link. So a timeout can only confirm that the latest success was slow, and only while
+// there are few samples.
+func (c *call) measureTimeout(now time.Time, code api.Code) {
+	r := c.fn.remoteIn(c.departure.to.from)
+	gaveUp := code == api.CodeCanceled || code == api.CodeDeadline
+	compares := c.atEdge() && c.speedSample.runMs > 0 && c.speedSample.version == c.fn.spec.Version
+	if !gaveUp || !compares || r == nil || r.lnRatio.n >= settledSamples {
+		return
+	}
+	thereMs := ms(now.Sub(c.run.at)) - c.departure.linkMs
+	ratio := min(thereMs/c.speedSample.runMs, math.Exp(r.latestLnRatio))
+	if ratio >= overrunFactor {
+		r.measured(now, c, math.Log(ratio))
 	}
 }
 

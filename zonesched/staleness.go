@@ -14,14 +14,14 @@ import (
 // the zone suspends the samples that this error explains, and measures again. A zone that is slower still keeps its
 // speed, and so does a faster one.
 //
-// A few long calls look the same, and then the mistake is costly: a slow zone gets overflow again, and calls that time
-// out there bring no samples that could stop that. Two rules limit this:
+// A few long calls look the same, and then the mistake is costly: a slow zone gets overflow again, until calls have
+// timed out there (see measureTimeout). Two rules limit this:
 //
 //   - A zone keeps its speed if a run here has been no overrun since that zone began to look slower.
 //   - When a run here is short again, the suspended samples return, unless enough new ones have replaced them.
 //
-// Samples that were still in flight are dropped instead. Their calls ran beside the overrun, so they were probably long
-// too, and a single health check must not bring them back.
+// A call that is still in flight is judged by the runs beside it. If one of them was short, its sample counts.
+// Otherwise it was probably long too, and its sample is dropped, so that a later health check cannot bring it back.
 
 const (
 	// An overrun takes overrunFactor times its prediction, and exceeds it by overrunSigmas standard deviations. Without
@@ -39,6 +39,7 @@ type staleness struct {
 	overruns    int       // in a row
 	confirmedAt time.Time // when the latest run completed that was no overrun
 	detectedAt  time.Time // calls that left before this time have a stale prediction
+	shortAt     time.Time // unless they left before this: confirmedAt as of detectedAt, or a later short run
 	lnError     float64   // ln(run time / prediction) of the overrun at detectedAt
 	shortLnMs   float64   // a run below this is nearer to that overrun's prediction than to its run time
 }
@@ -46,6 +47,11 @@ type staleness struct {
 // explains reports whether a zone with this ln ratio looks slower only because of the stale prediction.
 func (s *staleness) explains(lnRatio float64) bool {
 	return lnRatio > 0 && lnRatio < s.lnError+math.Log(explainedFactor)
+}
+
+// wasStaleAt reports whether a call that left at this time had a stale prediction.
+func (s *staleness) wasStaleAt(sentAt time.Time) bool {
+	return sentAt.Before(s.detectedAt) && !sentAt.Before(s.shortAt)
 }
 
 // checkStaleness compares a call that has run here with its prediction.
@@ -60,6 +66,7 @@ func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
 		s.overruns = 0
 		s.confirmedAt = now
 		if lnMs < s.shortLnMs {
+			s.shortAt = now
 			c.fn.remotes.restoreSpeeds(now)
 		}
 		return
@@ -71,6 +78,7 @@ func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
 		return
 	}
 	s.detectedAt = now
+	s.shortAt = s.confirmedAt
 	s.lnError = lnError
 	s.shortLnMs = lnMs - lnError/2
 	for i := range c.fn.remotes.zones {

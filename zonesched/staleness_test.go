@@ -180,3 +180,31 @@ func TestAFewNewSlowSamplesDoNotDisplaceTheSuspendedOnes(t *testing.T) {
 		t.Errorf("%d samples have returned, want %d", r.lnRatio.n, settledSamples)
 	}
 }
+
+func TestACallInFlightCountsIfARunBesideItWasShort(t *testing.T) {
+	for name, c := range map[string]struct {
+		runs    []float64 // here, in proportion to the prediction
+		samples uint32
+	}{
+		"all are long":            {[]float64{3, 3, 3}, 0},
+		"one before the overrun":  {[]float64{1, 3, 3, 3}, 1},
+		"one after the overrun":   {[]float64{3, 3, 3, 1}, 1},
+		"a later one is not long": {[]float64{3, 3, 3, 1.9}, 0},
+	} {
+		w := learnedEdge(t)
+		w.spread = 0
+		if !w.leaves("early") {
+			t.Fatal("the call has stayed")
+		}
+		for _, here := range c.runs {
+			w.here = here
+			w.calls(1, shortMs)
+		}
+		w.step(&Event{Kind: EvForwardDone, ID: "early", Response: &wire.Response{
+			ID: "early", Timing: wire.Timing{Zone: "core", RunMs: 1800},
+		}})
+		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != c.samples {
+			t.Errorf("%s: %d samples, want %d", name, r.lnRatio.n, c.samples)
+		}
+	}
+}
