@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -45,8 +46,8 @@ type remote struct {
 	failures int
 	// localRuns is how many runs here the prediction of the latest sample was based on.
 	localRuns uint32
-	// latestLnRatio is the sample of the latest call that succeeded there, even if it was dropped.
-	latestLnRatio float64
+	// bestRatio is the smallest ratio that a successful call has measured, even if its sample was dropped, or 0.
+	bestRatio float64
 	// slowerSince is when the samples began to show that the zone is slower. It is zero if they do not.
 	slowerSince time.Time
 	// suspended has the samples that a stale prediction may explain, see staleness.go.
@@ -166,7 +167,7 @@ func (r *remote) expectedWaitMs(now time.Time) float64 {
 func (r *remote) discardSpeed() {
 	r.dropSamples()
 	r.suspended.dropSamples()
-	r.latestLnRatio = 0
+	r.bestRatio = 0
 	r.slowerSince = time.Time{}
 }
 
@@ -203,7 +204,8 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 		r.waitMs.add(wait)
 	}
 	if compares {
-		r.latestLnRatio = lnRatio
+		ratio := math.Exp(lnRatio)
+		r.bestRatio = min(cmp.Or(r.bestRatio, ratio), ratio)
 		r.measured(now, c, lnRatio)
 	}
 	if c.atEdge() {
@@ -213,7 +215,7 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 
 // measured adds the sample of a forwarded call, unless it only shows that the call's prediction was stale.
 func (r *remote) measured(now time.Time, c *call, lnRatio float64) {
-	if s := &c.fn.remotes.staleness; s.wasStaleAt(c.run.at) && s.explains(lnRatio) {
+	if c.fn.remotes.staleness.explainsCall(c, lnRatio) {
 		return
 	}
 	r.addSample(lnRatio)
@@ -229,17 +231,17 @@ func (r *remote) measured(now time.Time, c *call, lnRatio float64) {
 // succeeds there, so the hub would never get the samples that keep overflow away.
 //
 // The time until the timeout is a lower bound of the run time only if the call ran all that time. It may instead have
-// waited for a cold start or a cut link. So a timeout can only confirm that the latest success was slow, and only while
-// there are few samples.
+// waited for a cold start or a cut link. So a timeout can only confirm that all measured calls were slow, and only
+// while there are few samples.
 func (c *call) measureTimeout(now time.Time, code api.Code) {
 	r := c.fn.remoteIn(c.departure.to.from)
 	gaveUp := code == api.CodeCanceled || code == api.CodeDeadline
 	compares := c.atEdge() && c.speedSample.runMs > 0 && c.speedSample.version == c.fn.spec.Version
-	if !gaveUp || !compares || r == nil || r.lnRatio.n >= settledSamples {
+	if !gaveUp || !compares || r == nil || r.lnRatio.n >= settledSamples || now.Sub(r.ranAt) > speedTTL {
 		return
 	}
 	thereMs := ms(now.Sub(c.run.at)) - c.departure.linkMs
-	ratio := min(thereMs/c.speedSample.runMs, math.Exp(r.latestLnRatio))
+	ratio := min(thereMs/c.speedSample.runMs, r.bestRatio)
 	if ratio >= overrunFactor {
 		r.measured(now, c, math.Log(ratio))
 	}
@@ -250,6 +252,8 @@ type speedSample struct {
 	version uint64  // of the function
 	runMs   float64 // here; 0 if the prediction is too poor to compare with
 	warm    bool    // the other zone was expected to have a warm sandbox
+	// earlierRuns is staleness.runs when it was sent.
+	earlierRuns uint64
 	// presumedFailed: it was added to remote.failures when it was sent.
 	presumedFailed bool
 	// checkMs is set if the call stays here only to check runMs. A run time below it refutes the prediction.

@@ -8,12 +8,14 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-func TestATimeoutOnlyConfirmsThatTheLatestSuccessWasSlow(t *testing.T) {
+func TestATimeoutOnlyConfirmsThatAllSuccessesWereSlow(t *testing.T) {
 	const predictedMs = 600 // see leaves
 	for name, c := range map[string]struct {
 		success, timeout float64 // in proportion to the prediction
 		code             api.Code
 		isSettled        bool
+		afterFastCall    bool
+		isOld            bool
 		want             float64 // the timeout's sample, or 0 for none
 	}{
 		"the caller leaves":                {success: 8, timeout: 6, want: 6},
@@ -23,18 +25,26 @@ func TestATimeoutOnlyConfirmsThatTheLatestSuccessWasSlow(t *testing.T) {
 		"the caller leaves early":          {success: 8, timeout: 1.5},
 		"the function fails":               {success: 8, timeout: 6, code: api.CodeFunction},
 		"there are enough samples":         {success: 8, timeout: 6, isSettled: true},
+		"an earlier success was fast":      {success: 8, timeout: 6, afterFastCall: true},
+		"the success is too old":           {success: 8, timeout: 6, isOld: true},
 	} {
 		w := learnedEdge(t)
 		w.calls(1, predictedMs) // after a first success, calls no longer leave one at a time
 		if !w.leaves("success") || !w.leaves("timeout") {
 			t.Fatalf("%s: a call has stayed", name)
 		}
+		r := w.z.fleet.fns["t/f"].remoteIn("core")
+		if !c.afterFastCall {
+			r.discardSpeed()
+		}
 		w.after(duration(w.z.calls["timeout"].departure.linkMs + c.timeout*predictedMs))
 		w.step(&Event{Kind: EvForwardDone, ID: "success", Response: &wire.Response{
 			ID: "success", Timing: wire.Timing{Zone: "core", RunMs: c.success * predictedMs},
 		}})
-		r := w.z.fleet.fns["t/f"].remoteIn("core")
 		r.dropSamples()
+		if c.isOld {
+			r.ranAt = r.ranAt.Add(-2 * speedTTL)
+		}
 		if c.isSettled {
 			addSamples(w.now, r, 0)
 		}

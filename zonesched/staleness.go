@@ -20,8 +20,9 @@ import (
 //   - A zone keeps its speed if a run here has been no overrun since that zone began to look slower.
 //   - When a run here is short again, the suspended samples return, unless enough new ones have replaced them.
 //
-// A call that is still in flight is judged by the runs beside it. If one of them was short, its sample counts.
-// Otherwise it was probably long too, and its sample is dropped, so that a later health check cannot bring it back.
+// A call that is still in flight is judged by the runs beside it. If none was short, it was probably long too, and its
+// sample is dropped, so that a later health check cannot bring it back. If most were short, its sample counts. In
+// between, it counts if the call took longer than the overrun.
 
 const (
 	// An overrun takes overrunFactor times its prediction, and exceeds it by overrunSigmas standard deviations. Without
@@ -32,6 +33,8 @@ const (
 	staleOverruns = 3
 	// explainedFactor is by how much another zone's ratio may exceed the error that explains it.
 	explainedFactor = 2
+	// recentRuns is how many of the runs beside a call in flight are considered.
+	recentRuns = 8
 )
 
 // staleness tracks whether the prediction for a function version is too short.
@@ -39,19 +42,32 @@ type staleness struct {
 	overruns    int       // in a row
 	confirmedAt time.Time // when the latest run completed that was no overrun
 	detectedAt  time.Time // calls that left before this time have a stale prediction
-	shortAt     time.Time // unless they left before this: confirmedAt as of detectedAt, or a later short run
 	lnError     float64   // ln(run time / prediction) of the overrun at detectedAt
 	shortLnMs   float64   // a run below this is nearer to that overrun's prediction than to its run time
+
+	runs       uint64              // that have completed here
+	recentLnMs [recentRuns]float32 // the latest of them; run i is at i % recentRuns
+}
+
+// explainsCall is like explains, for the sample of one forwarded call.
+func (s *staleness) explainsCall(c *call, lnRatio float64) bool {
+	if !c.run.at.Before(s.detectedAt) || !s.explains(lnRatio) {
+		return false
+	}
+	var short, beside uint64
+	for i := s.runs; i > c.speedSample.earlierRuns && beside < recentRuns; i-- {
+		beside++
+		if float64(s.recentLnMs[(i-1)%recentRuns]) < s.shortLnMs {
+			short++
+		}
+	}
+	isLikeOverrun := lnRatio < s.lnError+leastLnRatio
+	return short == 0 || 2*short <= beside && isLikeOverrun
 }
 
 // explains reports whether a zone with this ln ratio looks slower only because of the stale prediction.
 func (s *staleness) explains(lnRatio float64) bool {
 	return lnRatio > 0 && lnRatio < s.lnError+math.Log(explainedFactor)
-}
-
-// wasStaleAt reports whether a call that left at this time had a stale prediction.
-func (s *staleness) wasStaleAt(sentAt time.Time) bool {
-	return sentAt.Before(s.detectedAt) && !sentAt.Before(s.shortAt)
 }
 
 // checkStaleness compares a call that has run here with its prediction.
@@ -61,12 +77,13 @@ func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
 	}
 	s := &c.fn.remotes.staleness
 	lnMs := api.LnMs(sampleOf(m).RunMs)
+	s.recentLnMs[s.runs%recentRuns] = float32(lnMs)
+	s.runs++
 	lnError := lnMs - m.Echo.AveragesMu
 	if lnError < max(math.Log(overrunFactor), overrunSigmas*m.Echo.Sigma) {
 		s.overruns = 0
 		s.confirmedAt = now
 		if lnMs < s.shortLnMs {
-			s.shortAt = now
 			c.fn.remotes.restoreSpeeds(now)
 		}
 		return
@@ -78,7 +95,6 @@ func (c *call) checkStaleness(now time.Time, m *wire.Completion) {
 		return
 	}
 	s.detectedAt = now
-	s.shortAt = s.confirmedAt
 	s.lnError = lnError
 	s.shortLnMs = lnMs - lnError/2
 	for i := range c.fn.remotes.zones {

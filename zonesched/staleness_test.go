@@ -181,18 +181,22 @@ func TestAFewNewSlowSamplesDoNotDisplaceTheSuspendedOnes(t *testing.T) {
 	}
 }
 
-func TestACallInFlightCountsIfARunBesideItWasShort(t *testing.T) {
+func TestACallInFlightIsJudgedByTheRunsBesideIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		runs    []float64 // here, in proportion to the prediction
+		there   float64
 		samples uint32
 	}{
-		"all are long":            {[]float64{3, 3, 3}, 0},
-		"one before the overrun":  {[]float64{1, 3, 3, 3}, 1},
-		"one after the overrun":   {[]float64{3, 3, 3, 1}, 1},
-		"a later one is not long": {[]float64{3, 3, 3, 1.9}, 0},
+		"all are long":                   {[]float64{3, 3, 3}, 5, 0},
+		"later ones are rather long":     {[]float64{3, 3, 3, 1.9}, 5, 0},
+		"most are short":                 {[]float64{1, 1, 3, 3, 3, 1, 1}, 3, 1},
+		"half are short":                 {[]float64{1, 1, 3, 3, 3, 1}, 3, 0},
+		"one is short, and it is slower": {[]float64{1, 3, 3, 3}, 5, 1},
+		"only earlier ones are short":    {[]float64{1, 1, 1, 1, 1, 3, 3, 3, 3, 3, 3, 3, 3}, 5, 0},
 	} {
 		w := learnedEdge(t)
 		w.spread = 0
+		w.calls(2, shortMs) // these are not beside it
 		if !w.leaves("early") {
 			t.Fatal("the call has stayed")
 		}
@@ -201,7 +205,7 @@ func TestACallInFlightCountsIfARunBesideItWasShort(t *testing.T) {
 			w.calls(1, shortMs)
 		}
 		w.step(&Event{Kind: EvForwardDone, ID: "early", Response: &wire.Response{
-			ID: "early", Timing: wire.Timing{Zone: "core", RunMs: 1800},
+			ID: "early", Timing: wire.Timing{Zone: "core", RunMs: 600 * c.there},
 		}})
 		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != c.samples {
 			t.Errorf("%s: %d samples, want %d", name, r.lnRatio.n, c.samples)
