@@ -232,12 +232,15 @@ func (r *remote) measured(now time.Time, c *call, lnRatio float64) {
 //
 // The time until the timeout is a lower bound of the run time only if the call ran all that time. It may instead have
 // waited for a cold start or a cut link. So a timeout can only confirm that all measured calls were slow, and only
-// while there are few samples.
+// while there are few samples. Calls may also hang everywhere, so the runs here must have been normal meanwhile.
 func (c *call) measureTimeout(now time.Time, code api.Code) {
 	r := c.fn.remoteIn(c.departure.to.from)
 	gaveUp := code == api.CodeCanceled || code == api.CodeDeadline
 	compares := c.atEdge() && c.speedSample.runMs > 0 && c.speedSample.version == c.fn.spec.Version
 	if !gaveUp || !compares || r == nil || r.lnRatio.n >= settledSamples || now.Sub(r.ranAt) > speedTTL {
+		return
+	}
+	if s := &c.fn.remotes.staleness; s.overruns > 0 || !s.confirmedAt.After(c.run.at) {
 		return
 	}
 	thereMs := ms(now.Sub(c.run.at)) - c.departure.linkMs

@@ -16,7 +16,8 @@ func TestATimeoutOnlyConfirmsThatAllSuccessesWereSlow(t *testing.T) {
 		isSettled        bool
 		afterFastCall    bool
 		isOld            bool
-		want             float64 // the timeout's sample, or 0 for none
+		runs             []float64 // here meanwhile; one normal run if nil
+		want             float64   // the timeout's sample, or 0 for none
 	}{
 		"the caller leaves":                {success: 8, timeout: 6, want: 6},
 		"the other zone reports a timeout": {success: 8, timeout: 6, code: api.CodeDeadline, want: 6},
@@ -27,6 +28,8 @@ func TestATimeoutOnlyConfirmsThatAllSuccessesWereSlow(t *testing.T) {
 		"there are enough samples":         {success: 8, timeout: 6, isSettled: true},
 		"an earlier success was fast":      {success: 8, timeout: 6, afterFastCall: true},
 		"the success is too old":           {success: 8, timeout: 6, isOld: true},
+		"no call completes here":           {success: 8, timeout: 6, runs: []float64{}},
+		"calls are long here too":          {success: 8, timeout: 6, runs: []float64{1, 2.5}},
 	} {
 		w := learnedEdge(t)
 		w.calls(1, predictedMs) // after a first success, calls no longer leave one at a time
@@ -37,7 +40,15 @@ func TestATimeoutOnlyConfirmsThatAllSuccessesWereSlow(t *testing.T) {
 		if !c.afterFastCall {
 			r.discardSpeed()
 		}
-		w.after(duration(w.z.calls["timeout"].departure.linkMs + c.timeout*predictedMs))
+		end := w.now.Add(duration(w.z.calls["timeout"].departure.linkMs + c.timeout*predictedMs))
+		if c.runs == nil {
+			c.runs = []float64{1}
+		}
+		for _, here := range c.runs {
+			w.here = here
+			w.calls(1, shortMs)
+		}
+		w.after(end.Sub(w.now))
 		w.step(&Event{Kind: EvForwardDone, ID: "success", Response: &wire.Response{
 			ID: "success", Timing: wire.Timing{Zone: "core", RunMs: c.success * predictedMs},
 		}})

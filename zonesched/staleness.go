@@ -20,9 +20,9 @@ import (
 //   - A zone keeps its speed if a run here has been no overrun since that zone began to look slower.
 //   - When a run here is short again, the suspended samples return, unless enough new ones have replaced them.
 //
-// A call that is still in flight is judged by the runs beside it. If none was short, it was probably long too, and its
-// sample is dropped, so that a later health check cannot bring it back. If most were short, its sample counts. In
-// between, it counts if the call took longer than the overrun.
+// A call that is still in flight is judged by the runs beside it. If there were several, and all were long, it was
+// probably long too. Its sample is then dropped, so that a later health check cannot bring it back. If most were short,
+// its sample counts. In between, it counts if the call took longer than the overrun.
 
 const (
 	// An overrun takes overrunFactor times its prediction, and exceeds it by overrunSigmas standard deviations. Without
@@ -62,7 +62,8 @@ func (s *staleness) explainsCall(c *call, lnRatio float64) bool {
 		}
 	}
 	isLikeOverrun := lnRatio < s.lnError+leastLnRatio
-	return short == 0 || 2*short <= beside && isLikeOverrun
+	allWereLong := short == 0 && beside > 1
+	return allWereLong || 2*short <= beside && isLikeOverrun
 }
 
 // explains reports whether a zone with this ln ratio looks slower only because of the stale prediction.

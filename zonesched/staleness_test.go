@@ -212,3 +212,22 @@ func TestACallInFlightIsJudgedByTheRunsBesideIt(t *testing.T) {
 		}
 	}
 }
+
+func TestASingleLongRunExplainsOnlyCallsThatTookAsLong(t *testing.T) {
+	for there, samples := range map[float64]uint32{3: 0, 5: 1} {
+		w := learnedEdge(t)
+		w.spread = 0
+		w.here = 3
+		w.calls(staleOverruns-1, shortMs)
+		if !w.leaves("early") {
+			t.Fatal("the call has stayed")
+		}
+		w.calls(1, shortMs)
+		w.step(&Event{Kind: EvForwardDone, ID: "early", Response: &wire.Response{
+			ID: "early", Timing: wire.Timing{Zone: "core", RunMs: 600 * there},
+		}})
+		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != samples {
+			t.Errorf("a ratio of %v has left %d samples, want %d", there, r.lnRatio.n, samples)
+		}
+	}
+}
