@@ -215,10 +215,14 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 
 // measured adds the sample of a forwarded call, unless it only shows that the call's prediction was stale.
 func (r *remote) measured(now time.Time, c *call, lnRatio float64) {
-	if c.fn.remotes.staleness.explainsCall(c, lnRatio) {
+	samples := c.fn.remotes.staleness.samplesFor(c, r, lnRatio)
+	if samples == nil {
 		return
 	}
-	r.addSample(lnRatio)
+	samples.addSample(lnRatio)
+	if samples == &r.suspended {
+		return
+	}
 	r.predictedMs.add(c.speedSample.runMs)
 	if c.atEdge() {
 		r.localRuns = c.fn.runMs.n

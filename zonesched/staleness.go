@@ -20,9 +20,12 @@ import (
 //   - A zone keeps its speed if a run here has been no overrun since that zone began to look slower.
 //   - When a run here is short again, the suspended samples return, unless enough new ones have replaced them.
 //
-// A call that is still in flight is judged by the runs beside it. If there were several, and all were long, it was
-// probably long too. Its sample is then dropped, so that a later health check cannot bring it back. If most were short,
-// its sample counts. In between, it counts if the call took longer than the overrun.
+// A call that is still in flight is judged by the runs beside it:
+//
+//   - If most of them were short, its sample counts.
+//   - If there were several and all were long, or if it took at most a tenth longer than the overrun, it was probably
+//     long too. Its sample is dropped, so that a later health check cannot bring it back.
+//   - Otherwise, its sample counts if any run beside it was short. If none was, it is suspended, and later runs decide.
 
 const (
 	// An overrun takes overrunFactor times its prediction, and exceeds it by overrunSigmas standard deviations. Without
@@ -49,10 +52,10 @@ type staleness struct {
 	recentLnMs [recentRuns]float32 // the latest of them; run i is at i % recentRuns
 }
 
-// explainsCall is like explains, for the sample of one forwarded call.
-func (s *staleness) explainsCall(c *call, lnRatio float64) bool {
+// samplesFor returns the samples of r that a forwarded call's sample belongs to, or nil if it is dropped.
+func (s *staleness) samplesFor(c *call, r *remote, lnRatio float64) *speed {
 	if !c.run.at.Before(s.detectedAt) || !s.explains(lnRatio) {
-		return false
+		return &r.speed
 	}
 	var short, beside uint64
 	for i := s.runs; i > c.speedSample.earlierRuns && beside < recentRuns; i-- {
@@ -63,7 +66,13 @@ func (s *staleness) explainsCall(c *call, lnRatio float64) bool {
 	}
 	isLikeOverrun := lnRatio < s.lnError+leastLnRatio
 	allWereLong := short == 0 && beside > 1
-	return allWereLong || 2*short <= beside && isLikeOverrun
+	switch {
+	case allWereLong, 2*short <= beside && isLikeOverrun:
+		return nil
+	case short == 0:
+		return &r.suspended
+	}
+	return &r.speed
 }
 
 // explains reports whether a zone with this ln ratio looks slower only because of the stale prediction.

@@ -213,7 +213,7 @@ func TestACallInFlightIsJudgedByTheRunsBesideIt(t *testing.T) {
 	}
 }
 
-func TestASingleLongRunExplainsOnlyCallsThatTookAsLong(t *testing.T) {
+func TestASingleLongRunOnlySuspendsTheSampleOfASlowerCall(t *testing.T) {
 	for there, samples := range map[float64]uint32{3: 0, 5: 1} {
 		w := learnedEdge(t)
 		w.spread = 0
@@ -226,7 +226,14 @@ func TestASingleLongRunExplainsOnlyCallsThatTookAsLong(t *testing.T) {
 		w.step(&Event{Kind: EvForwardDone, ID: "early", Response: &wire.Response{
 			ID: "early", Timing: wire.Timing{Zone: "core", RunMs: 600 * there},
 		}})
-		if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.n != samples {
+		r := w.z.fleet.fns["t/f"].remoteIn("core")
+		if r.lnRatio.n != 0 {
+			t.Errorf("a ratio of %v counts before a short run", there)
+		}
+		w.here = 1
+		w.z.peers.grants["core"].speed = zoneSpeed{} // or the next call would leave by the earlier version's speed
+		w.calls(1, shortMs)
+		if r.lnRatio.n != samples {
 			t.Errorf("a ratio of %v has left %d samples, want %d", there, r.lnRatio.n, samples)
 		}
 	}
