@@ -265,7 +265,7 @@ func TestSaturatedEdgeForwards(t *testing.T) {
 	var global, periodic atomic.Int64
 	if _, err := nc.Subscribe("rb.g.>", func(m *nats.Msg) {
 		switch m.Subject {
-		case "rb.g.digest", "rb.g.announce", "rb.g.catalog", "rb.g.model":
+		case "rb.g.digest", "rb.g.announce", "rb.g.catalog", "rb.g.model", "rb.g.status":
 			periodic.Add(1)
 		default:
 			global.Add(1)
@@ -322,8 +322,8 @@ func TestSaturatedEdgeForwards(t *testing.T) {
 	if global.Load() != 0 {
 		t.Fatalf("%d messages reached the coordinator that are not periodic: want 0 per invocation", global.Load())
 	}
-	// With two zones, these are a digest, an announcement and a pull each second, and messages about pools. Their number
-	// does not grow with the calls.
+	// With two zones, these are a digest, an announcement and a pull each second. A new leader also asks for the list of
+	// zones every 10 s, to find one that counts dead letters. Their number does not grow with the calls.
 	if limit := periodicLimit(began); periodic.Load() > limit {
 		t.Fatalf("%d periodic messages in %.0f s for %d calls: want at most %d", periodic.Load(), took, done.Load(), limit)
 	}
