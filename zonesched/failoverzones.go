@@ -31,12 +31,7 @@ func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zone
 			out = append(out, zoneview.HeldCall{ID: id, Key: inv.Keyed.KeyOf()})
 		}
 	}
-	for _, e := range z.served.forwarded {
-		if e.from == zone && now.Sub(e.at) < term.InheritFor {
-			_, kept := z.served.responses.Get(now, e.callKey)
-			out = append(out, zoneview.HeldCall{ID: e.id, Ended: !kept || !z.served.known[e.callKey]})
-		}
-	}
+	out = append(out, z.served.completedFor(now, zone)...)
 	inherited := z.term.KeysFrom(zone)
 	for _, id := range sortedKeys(inherited) {
 		out = append(out, zoneview.HeldCall{ID: id, Key: inherited[id]})
@@ -44,6 +39,30 @@ func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zone
 	if gap, incomplete := z.served.heldGap(now, zone, &z.fleet); incomplete {
 		out = append(out, gap)
 	}
+	return out
+}
+
+// maxCompletedKeys limits the idempotency keys of completed calls in a reply. Keys are hashes, so compression does not
+// help, and the reply must fit into one message. The latest ones are listed, since their responses may have been lost.
+const maxCompletedKeys = 8192
+
+// completedFor lists the calls of another zone that have completed recently. Those with a cached result have their
+// idempotency key: if their gateway has failed with the leader, the caller's retry has another ID.
+func (s *servedCalls) completedFor(now time.Time, zone string) (out []zoneview.HeldCall) {
+	keys := 0
+	for _, e := range slices.Backward(s.forwarded) {
+		if e.from != zone || now.Sub(e.at) >= term.InheritFor {
+			continue
+		}
+		_, kept := s.responses.Get(now, e.callKey)
+		held := zoneview.HeldCall{ID: e.id, Ended: !kept || !s.known[e.callKey]}
+		if e.cachedAs != "" && keys < maxCompletedKeys {
+			held.Key = e.cachedAs
+			keys++
+		}
+		out = append(out, held)
+	}
+	slices.Reverse(out)
 	return out
 }
 

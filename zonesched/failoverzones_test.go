@@ -3,7 +3,9 @@ package zonesched
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
@@ -57,6 +59,13 @@ func TestCallsThatAnotherZoneHas(t *testing.T) {
 		}
 		b.step(&Event{Kind: EvForwardDone, ID: "there", Response: &wire.Response{ID: "there"}})
 		b.responded("there", api.CodeOK)
+	})
+	t.Run("it has completed the call that is retried", func(t *testing.T) {
+		b := start(t, wire.Grant{})
+		b.step(&Event{Kind: EvHeld, ID: "far", Held: []zoneview.HeldCall{{ID: "keyed", Key: "hash", Ended: true}}})
+		if a := find(b.acts, ActForward, "keyed"); a == nil || a.To != "far" || find(b.acts, ActRun, "again") != nil {
+			t.Errorf("the retry does not get its result there: %v", text(b.acts))
+		}
 	})
 	t.Run("it has a new leader", func(t *testing.T) {
 		b := start(t, wire.Grant{})
@@ -152,7 +161,7 @@ func TestHeldFor(t *testing.T) {
 	}
 	b.invoke("own", "f")
 	b.done("ends", "n")
-	want := []zoneview.HeldCall{{ID: "runs", Key: "runs"}, {ID: "ends", Ended: true}, {}}
+	want := []zoneview.HeldCall{{ID: "runs", Key: "runs"}, {ID: "ends", Key: "ends", Ended: true}, {}}
 	if got := b.z.HeldFor(b.now, "edge", api.Epoch{}); !slices.Equal(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
@@ -163,6 +172,41 @@ func TestHeldFor(t *testing.T) {
 	b.step(&Event{Kind: EvDepose})
 	if got := b.z.HeldFor(b.now, "edge", api.Epoch{}); !slices.Equal(got, []zoneview.HeldCall{{Retry: true}}) {
 		t.Errorf("it does not lead: %+v, want a retry", got)
+	}
+}
+
+// A retry is drawn to this zone only if it gets a cached result here. After any other outcome, it runs as a new call.
+func TestKeysOfCompletedCalls(t *testing.T) {
+	for name, c := range map[string]struct {
+		response wire.Response
+		event    bool
+		want     string
+	}{
+		"result":         {want: "hash"},
+		"returned error": {response: wire.Response{Code: api.CodeFunction, Result: []byte("{}")}, want: "hash"},
+		"failed event":   {response: wire.Response{Code: api.CodeFunction, Result: []byte("{}")}, event: true},
+		"crash":          {response: wire.Response{Code: api.CodeFunction}},
+		"timeout":        {response: wire.Response{Code: api.CodeDeadline}},
+		"cancellation":   {response: wire.Response{Code: api.CodeCanceled}},
+	} {
+		s, now := newServedCalls(1), time.Unix(1, 0)
+		inv := &api.Invocation{ID: "a", Forwarded: "edge", IdemKey: "k", Keyed: &api.Keyed{Key: "hash", Event: c.event}}
+		s.add(now, inv, &c.response)
+		if got := s.completedFor(now, "edge"); len(got) != 1 || got[0].Key != c.want {
+			t.Errorf("%s: %+v, want the key %q", name, got, c.want)
+		}
+	}
+}
+
+func TestOnlyTheLatestKeysAreListed(t *testing.T) {
+	s, now := newServedCalls(2*maxCompletedKeys), time.Unix(1, 0)
+	for i := range maxCompletedKeys + 1 {
+		id := strconv.Itoa(i)
+		s.add(now, &api.Invocation{ID: id, Forwarded: "edge", IdemKey: id, Keyed: &api.Keyed{Key: id}}, &wire.Response{})
+	}
+	want := []zoneview.HeldCall{{ID: "0", Ended: true}, {ID: "1", Key: "1", Ended: true}}
+	if got := s.completedFor(now, "edge")[:2]; !slices.Equal(got, want) {
+		t.Errorf("the list begins with %+v, want %+v", got, want)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/callid"
+	"github.com/rubato-faas/rubato/zonesched/callers"
 	"github.com/rubato-faas/rubato/zonesched/internal/recent"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
@@ -59,6 +60,8 @@ type callKey struct {
 type servedCall struct {
 	callKey
 	at time.Time
+	// cachedAs is the api.Keyed.Key of a forwarded call, if this zone has cached its result.
+	cachedAs string
 }
 
 // forgottenCalls describes the calls of one sender that have left local or forwarded, so that HeldFor lacks them.
@@ -79,11 +82,15 @@ func newServedCalls(maxCalls int) servedCalls {
 // add remembers a call of another scheduler that has completed with a.
 func (s *servedCalls) add(now time.Time, inv *api.Invocation, a *wire.Response) {
 	key, once := callKey{inv.Forwarded, inv.ID}, !inv.Retryable()
+	served := servedCall{callKey: key, at: now}
 	switch {
 	case inv.Forwarded != "":
-		s.forwarded = append(s.trim(now, s.forwarded), servedCall{key, now})
+		if callers.Caches(inv.Keyed, a) {
+			served.cachedAs = inv.Keyed.Key
+		}
+		s.forwarded = append(s.trim(now, s.forwarded), served)
 	case once:
-		s.local = append(s.trim(now, s.local), servedCall{key, now})
+		s.local = append(s.trim(now, s.local), served)
 	}
 	if once {
 		s.known[key] = true
@@ -119,7 +126,7 @@ func (s *servedCalls) retire(now time.Time, c *servedCall) {
 		return
 	}
 	i, _ := slices.BinarySearchFunc(s.ahead, idTime, func(e servedCall, t time.Time) int { return e.at.Compare(t) })
-	s.ahead = slices.Insert(s.ahead, i, servedCall{c.callKey, idTime})
+	s.ahead = slices.Insert(s.ahead, i, servedCall{callKey: c.callKey, at: idTime})
 	s.trimAhead(now)
 }
 

@@ -43,6 +43,14 @@ func (c *Callers) Retention(now time.Time) Retention {
 	return Retention{Age: e.Age, Tenant: e.Tenant}
 }
 
+// Caches reports whether the next call with the same idempotency key gets the response a too. call may be nil.
+func Caches(call *api.Keyed, a *wire.Response) bool {
+	if call == nil || !cacheable(a) {
+		return false
+	}
+	return !call.Event || !failed(a)
+}
+
 // cacheable reports whether a response is cached for its idempotency key: results of the function,
 // also if they are too large, and errors that it returned. After a timeout, a crash or an error of the platform,
 // the next call with the key runs.

@@ -317,7 +317,7 @@ func (c *Callers) late(id string, out []Action) []Action {
 
 // remember stores the response to a call with an idempotency key, if the next call with that key gets it, too.
 func (c *Callers) remember(now time.Time, call *api.Keyed, from string, a *wire.Response, out []Action) []Action {
-	if !cacheable(a) || call.Event && failed(a) {
+	if !Caches(call, a) {
 		return out
 	}
 	c.cache(now, call, a)

@@ -73,6 +73,7 @@ type inheritance struct {
 	keys  map[string]string // their ids by api.Keyed.Key
 	bytes int               // of the results in calls
 	aged  bool              // Forget has run after InheritFor
+	stale bool              // Forget has run after cachedFor
 }
 
 // maxResults is how many bytes of results are remembered.
@@ -190,8 +191,8 @@ func (t *Term) Stopped(m *wire.Completion) {
 	}
 }
 
-// Forget forgets the calls in other zones after InheritFor, unless they have an idempotency key, and everything after
-// RetainFor.
+// Forget forgets the calls in other zones after InheritFor, unless they have an idempotency key. Those that had
+// completed there follow after cachedFor, and everything else after RetainFor.
 func (t *Term) Forget(now time.Time) {
 	switch age := now.Sub(t.since); {
 	case age >= RetainFor:
@@ -203,6 +204,9 @@ func (t *Term) Forget(now time.Time) {
 			keyed[id] = true
 		}
 		maps.DeleteFunc(t.calls, func(id string, c Call) bool { return c.Zone != "" && !keyed[id] })
+	case age >= cachedFor && !t.stale:
+		t.stale = true
+		maps.DeleteFunc(t.calls, func(_ string, c Call) bool { return c.Zone != "" && c.Over })
 	}
 }
 

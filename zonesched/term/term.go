@@ -25,6 +25,9 @@ const (
 	// asyncq.Config.AckWait (5 s), but much later if it is unavailable or busy, or if this leader has rejected the call,
 	// for example because it did not know the function. After RetainFor such a call runs again.
 	RetainFor = time.Hour
+	// cachedFor is how long it remembers the keys of calls that had completed in other zones. These cache a result for
+	// 10 minutes. After that, a call with the same key is a new one, which may run anywhere.
+	cachedFor = 10*time.Minute - InheritFor
 	// ReportTimeout limits the wait for the witnesses. After it, a call waits on only if there is a sign that an earlier
 	// leader had it, and at most until the silent nodes count as lost.
 	ReportTimeout = 500 * time.Millisecond

@@ -199,6 +199,22 @@ func TestRetainedCalls(t *testing.T) {
 	}
 }
 
+// A retry goes to the zone that has its result, but only while that zone caches it.
+func TestKeysOfCallsThatCompletedElsewhere(t *testing.T) {
+	te := led(time.Hour)
+	te.Inherit(t0, "a", "completed", Call{Zone: "z", Over: true})
+	te.Inherit(t0, "b", "running", Call{Zone: "z"})
+	te.Forget(t0.Add(InheritFor))
+	te.Forget(t0.Add(cachedFor - 1))
+	if te.Keyed("completed") != "a" {
+		t.Error("a late retry would run again")
+	}
+	te.Forget(t0.Add(cachedFor))
+	if te.Keyed("completed") != "" || te.Keyed("running") != "b" {
+		t.Errorf("want only the key of the running call: %+v", te.inheritance)
+	}
+}
+
 // The end of an earlier leader's call is acknowledged when nobody can bring the call any more.
 func TestMayResume(t *testing.T) {
 	te := led(time.Hour)
