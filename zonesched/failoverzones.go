@@ -47,7 +47,8 @@ func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zone
 const maxCompletedKeys = 8192
 
 // completedFor lists the calls of another zone that have completed recently. Those with a cached result have their
-// idempotency key: if their gateway has failed with the leader, the caller's retry has another ID.
+// idempotency key: a caller's retry has another ID, and the new leader may have missed its copy of the result, for
+// example because it was connected to the NATS server on the earlier leader's machine.
 func (s *servedCalls) completedFor(now time.Time, zone string) (out []zoneview.HeldCall) {
 	keys := 0
 	for _, e := range slices.Backward(s.forwarded) {

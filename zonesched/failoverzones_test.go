@@ -202,7 +202,8 @@ func TestOnlyTheLatestKeysAreListed(t *testing.T) {
 	s, now := newServedCalls(2*maxCompletedKeys), time.Unix(1, 0)
 	for i := range maxCompletedKeys + 1 {
 		id := strconv.Itoa(i)
-		s.add(now, &api.Invocation{ID: id, Forwarded: "edge", IdemKey: id, Keyed: &api.Keyed{Key: id}}, &wire.Response{})
+		inv := &api.Invocation{ID: id, Forwarded: "edge", IdemKey: id, Keyed: &api.Keyed{Key: id}}
+		s.add(now, inv, &wire.Response{})
 	}
 	want := []zoneview.HeldCall{{ID: "0", Ended: true}, {ID: "1", Key: "1", Ended: true}}
 	if got := s.completedFor(now, "edge")[:2]; !slices.Equal(got, want) {

@@ -322,8 +322,8 @@ func TestSaturatedEdgeForwards(t *testing.T) {
 	if global.Load() != 0 {
 		t.Fatalf("%d messages reached the coordinator that are not periodic: want 0 per invocation", global.Load())
 	}
-	// With two zones, these are a digest, an announcement and a pull each second. A new leader also asks for the list of
-	// zones every 10 s, to find one that counts dead letters. Their number does not grow with the calls.
+	// With two zones, these are a digest, an announcement and a pull each second. A new leader also asks for the list
+	// of zones every 10 s, to find one that counts dead letters. Their number does not grow with the calls.
 	if limit := periodicLimit(began); periodic.Load() > limit {
 		t.Fatalf("%d periodic messages in %.0f s for %d calls: want at most %d", periodic.Load(), took, done.Load(), limit)
 	}

@@ -56,11 +56,12 @@ const (
 	// that ask for it have it.
 	cutAtFinish
 	// The same holds for these. Each is the only fault of its run, so that it permits no second execution.
-	lateRetry   // see retryLate
-	slowNode    // see stallNode
-	isolateHalf // see isolateWithHalf
-	bothLeaders // see killBothLeaders
-	nodesFirst  // see loseNodesFirst
+	lateRetry    // see retryLate
+	slowNode     // see stallNode
+	isolateHalf  // see isolateWithHalf
+	bothLeaders  // see killBothLeaders
+	lostResponse // see loseResponse
+	nodesFirst   // see loseNodesFirst
 	// These are the events of an ordinary day, see ordinaryDay.
 	silentServer
 	reconnectStorm
@@ -237,6 +238,9 @@ func (w *world) fail() {
 		return
 	case bothLeaders:
 		w.killBothLeaders()
+		return
+	case lostResponse:
+		w.loseResponse()
 		return
 	case nodesFirst:
 		w.loseNodesFirst(z)

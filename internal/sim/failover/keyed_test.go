@@ -59,9 +59,35 @@ func (w *world) stallNode(z *zone) {
 	})
 }
 
-// killBothLeaders makes calls at the gateway of a zone's leader until one is forwarded. While that runs, it kills the
-// leaders of both zones.
+// forwardedTakes is the run time of the calls of onceForwarded.
+const forwardedTakes = 500 * time.Millisecond
+
+// killBothLeaders kills the leaders of both zones while a forwarded call runs.
 func (w *world) killBothLeaders() {
+	w.onceForwarded(0, func(from, to *zone) {
+		w.after(w.between(0, forwardedTakes), func() { from.killLeader(); to.killLeader() })
+	})
+}
+
+// loseResponse kills the leader that has forwarded a call, just before the response. The standbys have used its
+// embedded NATS server, so they miss their copy of the result. The caller retries before or after term.InheritFor.
+func (w *world) loseResponse() {
+	patience := w.between(0, 2*term.InheritFor)
+	w.pausedUntil = w.now.Add(patience)
+	w.onceForwarded(patience, func(from, _ *zone) {
+		w.after(forwardedTakes-time.Millisecond, func() {
+			for _, s := range from.schedulers {
+				if !s.leads() {
+					s.silenceFor(700 * time.Millisecond)
+				}
+			}
+			from.killLeader()
+		})
+	})
+}
+
+// onceForwarded makes calls at the gateway of a zone's leader until one starts in the other zone. Then it runs kill.
+func (w *world) onceForwarded(patience time.Duration, kill func(from, to *zone)) {
 	from, to := w.zones[0], w.zones[1]
 	killed := false
 	for i := range 20 {
@@ -70,11 +96,11 @@ func (w *world) killBothLeaders() {
 				return
 			}
 			leader, _ := from.leaderAndStandby()
-			c := &call{gateway: leader, takes: 500 * time.Millisecond}
+			c := &call{gateway: leader, takes: forwardedTakes, patience: patience}
 			w.callOnce(c, func(n *node) {
 				if n.zone == to && !killed {
 					killed = true
-					w.after(w.between(0, c.takes), func() { from.killLeader(); to.killLeader() })
+					kill(from, to)
 				}
 			})
 		})
@@ -86,10 +112,15 @@ func (w *world) killBothLeaders() {
 	})
 }
 
-func TestForwardedCallsSurviveBothLeaders(t *testing.T) {
+func TestForwardedCallsSurviveBothLeaders(t *testing.T) { checkTwoZones(t, bothLeaders) }
+
+func TestRetryGetsTheResultOfAnotherZone(t *testing.T) { checkTwoZones(t, lostResponse) }
+
+func checkTwoZones(t *testing.T, f fault) {
+	t.Helper()
 	for seed := uint64(1); seed < 40; seed += 2 { // these have two zones
-		if w := simulate(seed, none, nil, bothLeaders); w.violation != "" {
-			t.Fatalf("seed %d: %s\n%s", seed, w.violation, explain(seed, bothLeaders))
+		if w := simulate(seed, none, nil, f); w.violation != "" {
+			t.Fatalf("seed %d: %s\n%s", seed, w.violation, explain(seed, f))
 		}
 	}
 }
