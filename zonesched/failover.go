@@ -168,16 +168,16 @@ func (z *Zone) unpark(now time.Time, c *call, out []Action) []Action {
 	if z.inDoubt(now, c) {
 		return z.failInDoubt(now, c, out)
 	}
-	out = z.joinInherited(c, out)
+	out = z.joinInherited(now, c, out)
 	z.queue.join(now, c)
 	return z.decide(now, c, out)
 }
 
 // joinInherited finds the call of an earlier leader that has the same idempotency key as c, but another id: the caller
 // has retried it at another gateway. c takes its place.
-func (z *Zone) joinInherited(c *call, out []Action) []Action {
+func (z *Zone) joinInherited(now time.Time, c *call, out []Action) []Action {
 	id := z.term.Keyed(c.inv.Keyed.KeyOf())
-	if id == "" || z.calls[id] != nil {
+	if id == "" || z.calls[id] != nil || z.isResultUnreachable(now, id) {
 		return out
 	}
 	out = append(out, Action{Kind: ActRename, ID: c.inv.ID, To: id})

@@ -44,7 +44,7 @@ func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zone
 
 // maxCompletedKeys limits the idempotency keys of completed calls in a reply. Keys are hashes, so compression does not
 // help, and the reply must fit into one message. The latest ones are listed, since their responses may have been lost.
-const maxCompletedKeys = 8192
+const maxCompletedKeys = 4096
 
 // completedFor lists the calls of another zone that have completed recently. Those with a cached result have their
 // idempotency key: a caller's retry has another ID, and the new leader may have missed its copy of the result, for
@@ -165,6 +165,19 @@ func (z *Zone) heldElsewhere(now time.Time, ev *Event, out []Action) []Action {
 		g.unsure, g.horizon = true, gap.Horizon
 	}
 	return z.reportReceived(now, &g.silent, out)
+}
+
+// isResultUnreachable reports whether a call of an earlier leader has completed in a zone that has been silent for as
+// long as a lost node. A retry would wait for that zone in vain, and could miss its deadline.
+func (z *Zone) isResultUnreachable(now time.Time, id string) bool {
+	before, _ := z.term.Peek(id)
+	g := z.peers.grants[before.Zone]
+	if !before.Over || g == nil {
+		return false
+	}
+	since := now.Add(-z.cfg.NodeTimeout)
+	hasJustReplied := g.askedAt.After(since) // its next grant may not have arrived yet
+	return !hasJustReplied && !g.grantedAt(since)
 }
 
 // mayBeElsewhere reports whether another zone may have the call from an earlier leader, and could not say so.

@@ -60,13 +60,33 @@ func TestCallsThatAnotherZoneHas(t *testing.T) {
 		b.step(&Event{Kind: EvForwardDone, ID: "there", Response: &wire.Response{ID: "there"}})
 		b.responded("there", api.CodeOK)
 	})
-	t.Run("it has completed the call that is retried", func(t *testing.T) {
-		b := start(t, wire.Grant{})
-		b.step(&Event{Kind: EvHeld, ID: "far", Held: []zoneview.HeldCall{{ID: "keyed", Key: "hash", Ended: true}}})
-		if a := find(b.acts, ActForward, "keyed"); a == nil || a.To != "far" || find(b.acts, ActRun, "again") != nil {
-			t.Errorf("the retry does not get its result there: %v", text(b.acts))
-		}
-	})
+	for name, c := range map[string]struct {
+		ended, late, grants bool
+		want                ActionKind
+	}{
+		"it has completed the call":            {ended: true, want: ActForward},
+		"a late retry":                         {ended: true, late: true, grants: true, want: ActForward},
+		"a late retry, and it is silent":       {ended: true, late: true, want: ActRun},
+		"it is silent, and may still run that": {late: true, want: ActForward},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := start(t, wire.Grant{})
+			b.after(term.ReportTimeout)
+			b.step(&Event{Kind: EvHeld, ID: "far", Held: []zoneview.HeldCall{{ID: "first", Key: "other", Ended: c.ended}}})
+			b.done("nowhere", b.z.calls["nowhere"].run.node.name)
+			if c.late {
+				b.after(b.z.cfg.NodeTimeout)
+			}
+			if c.grants {
+				b.step(&Event{Kind: EvGrant, Grant: &wire.Grant{From: "far", To: "z", Epoch: b.z.Epoch(), TTLMs: 1000}})
+			}
+			b.invoke("retry", "f", func(i *api.Invocation) { i.IdemKey, i.Keyed = "o", &api.Keyed{Key: "other"} })
+			id := map[ActionKind]string{ActForward: "first", ActRun: "retry"}[c.want]
+			if find(b.acts, c.want, id) == nil {
+				t.Errorf("want %v of %s: %v", c.want, id, text(b.acts))
+			}
+		})
+	}
 	t.Run("it has a new leader", func(t *testing.T) {
 		b := start(t, wire.Grant{})
 		b.step(&Event{Kind: EvHeld, ID: "far", Held: []zoneview.HeldCall{{}}})
