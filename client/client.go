@@ -24,7 +24,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/stall"
@@ -216,7 +216,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 			return nil, backoff.Permanent(err)
 		case e.retry > 0 && attempts%len(c.base) == 0: // every gateway has been tried
 			// jitter keeps clients that were rejected together from retrying together
-			return nil, &backoff.RetryAfterError{Duration: e.retry + rand.N(e.retry/4)}
+			return nil, backoff.RetryAfter(e.retry+rand.N(e.retry/4), err)
 		}
 		return nil, err
 	}
@@ -240,7 +240,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 // mayRetry reports whether an attempt's error allows another one, and the caller still waits.
 func (r *request) mayRetry(ctx context.Context, err error) bool {
 	expired := ctx.Err() != nil || !r.deadline.IsZero() && time.Now().After(r.deadline)
-	return err != nil && !expired && !errors.As(err, new(*backoff.PermanentError))
+	return err != nil && !expired && !errors.Is(err, backoff.ErrPermanent)
 }
 
 // rounds pauses only after all gateways have been tried.

@@ -19,7 +19,7 @@ func (ck *checker) checkIndex() error {
 				return fmt.Errorf("function %s is not in the group %v", id, key)
 			}
 		}
-		listed, isActive := x.active.Get(id)
+		listed, isActive := x.active.Lookup(id)
 		if isActive != f.indexed.isActive || isActive && listed != f || !isActive && !f.mayBeDormant(x.sweptAt) {
 			return fmt.Errorf("function %s is listed as active: %v, which is wrong", id, isActive)
 		}
@@ -30,7 +30,7 @@ func (ck *checker) checkIndex() error {
 			timed++
 			runTimes += duration(f.runMs.v)
 		}
-		if listed, _ := x.measured.Get(id); listed == f && f.runMs.n > 0 && id == f.name {
+		if listed := x.measured.Get(id); listed == f && f.runMs.n > 0 && id == f.name {
 			measured++
 		} else if f.runMs.n > 0 && id == f.name {
 			return fmt.Errorf("function %s has a run time, and is not listed as measured", id)

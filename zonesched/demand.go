@@ -122,7 +122,7 @@ func (in *Inspector) MeasureDemand(now time.Time, due func(function string) int)
 	})
 	m.last = &Demand{WantedNodes: map[string]float64{}, Unplaceable: map[string]float64{}}
 	all, taken, needsOf := in.fleet.demandClasses(), map[*limit]float64{}, map[string]int{}
-	for id, f := range in.fleet.index.active.Scan {
+	for id, f := range in.fleet.index.active.All() {
 		in.fleet.sampleDemand(now, f, due(id), taken)
 		f.addDemand(now, all)
 		m.last.addUnplaceable(now, f, needsOf)

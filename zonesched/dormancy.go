@@ -1,6 +1,9 @@
 package zonesched
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Most functions of a provider are called rarely. One that has not been used for an hour is dormant: it keeps all that
 // the zone has learned, but ticks, digests and gauges pass over it. They may do so since whatever they read of it has
@@ -46,7 +49,7 @@ func (z *Zone) findDormant(now time.Time) {
 	for _, c := range z.calls { // including those that are held, or run in another zone
 		x.activate(c.fn)
 	}
-	for _, f := range x.active.Values() {
+	for _, f := range slices.Collect(x.active.Values()) { // a copy, since deactivate changes the tree
 		d := &f.indexed.dormancy
 		if d.wasUsed || f.isBusy() {
 			d.wasUsed = false

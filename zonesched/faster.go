@@ -256,7 +256,7 @@ func (pe *peers) wantsFasterZones(now time.Time) bool {
 // speeds returns the zones that some function has measured, with the largest gain of any function, the best first.
 func (pe *peers) speeds(now time.Time) []api.ZoneSpeed {
 	gains := map[string]int{}
-	for _, f := range pe.fleet.index.active.Scan {
+	for _, f := range pe.fleet.index.active.All() {
 		for i := range f.remotes.zones {
 			r := &f.remotes.zones[i]
 			ratio := r.ratio(now)

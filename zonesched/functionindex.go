@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 )
 
 // functionIndex keeps ticks and changes of the catalog from reading all of fleet.fns, of which a provider has several

@@ -32,7 +32,7 @@ func (b *bed) tickFor(d time.Duration) {
 
 func (b *bed) wantActive(want ...string) {
 	b.t.Helper()
-	if got := b.z.fleet.index.active.Keys(); !slices.Equal(got, want) {
+	if got := slices.Collect(b.z.fleet.index.active.Keys()); !slices.Equal(got, want) {
 		b.t.Errorf("active functions %q, want %q", got, want)
 	}
 	if err := b.z.Check(); err != nil {

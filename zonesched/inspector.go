@@ -176,7 +176,7 @@ type FunctionLoad struct {
 // newest are left out.
 func (in *Inspector) FunctionLoads(now time.Time, limit int) []FunctionLoad {
 	var out []FunctionLoad
-	for id, f := range in.fleet.index.measured.Scan {
+	for id, f := range in.fleet.index.measured.All() {
 		if len(out) >= limit {
 			break
 		}

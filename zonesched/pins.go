@@ -139,7 +139,7 @@ func (pe *peers) pinnedZones() []string {
 	for zone, g := range pe.fleet.index.groups[byZone] {
 		add([]string{zone}, g.calledAt)
 	}
-	for _, f := range pe.fleet.index.active.Scan {
+	for _, f := range pe.fleet.index.active.All() {
 		add(f.zones(), f.remotes.calledAt)
 	}
 	add(sortedKeys(pe.tenantZones), time.Time{}) // a tenant without functions may call models

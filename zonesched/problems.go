@@ -61,7 +61,7 @@ func (fl *fleet) addOverloads(now time.Time, all *zoneview.Problems) {
 		}
 	}
 	var names []string
-	for _, f := range fl.index.active.Scan {
+	for _, f := range fl.index.active.All() {
 		if p := &f.impatience; p.exceeds(0.5) && now.Sub(p.givenUpAt) < time.Minute {
 			names = append(names, f.name)
 		}

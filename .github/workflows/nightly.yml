@@ -16,7 +16,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 200
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init # tests create namespaces and cgroups, and leave orphans to reap
     steps:
       - uses: actions/checkout@v5

@@ -19,7 +19,7 @@ jobs:
       contents: read
     runs-on: ubuntu-24.04
     timeout-minutes: 45
-    container: golang:1.26-bookworm # the image with runtimes takes its packages from this Debian
+    container: golang:1.27-bookworm # the image with runtimes takes its packages from this Debian
     steps:
       - uses: actions/checkout@v5
         with:

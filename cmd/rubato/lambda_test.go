@@ -78,7 +78,7 @@ func module(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := fmt.Sprintf("module hello\n\ngo 1.26\n\nrequire %s\n", version)
+	text := fmt.Sprintf("module hello\n\ngo 1.27\n\nrequire %s\n", version)
 	for name, text := range map[string][]byte{"go.mod": []byte(text), "go.sum": sums} {
 		if err := os.WriteFile(filepath.Join(dir, name), text, 0o644); err != nil {
 			t.Fatal(err)

@@ -191,7 +191,7 @@ func TestNodeSaysWhetherItIsReady(t *testing.T) {
 		return nil
 	})
 	stop()
-	<-ended // the bus is gone: how it ends is not the question
+	<-ended //nolint:errcheck // the bus is gone: how it ends is not the question
 	if err := n.Daemon.Ready(); err == nil {
 		t.Error("ready after its end")
 	}

@@ -40,7 +40,7 @@ func serve(t *testing.T, h http.Handler) *Dashboard {
 	go func() { served <- d.Serve(ctx) }()
 	t.Cleanup(func() {
 		stop()
-		<-served // requests that were cut off are no fault
+		<-served //nolint:errcheck // requests that were cut off are no fault
 	})
 	return d
 }

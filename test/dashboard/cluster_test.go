@@ -89,7 +89,7 @@ func start(t *testing.T, change func(*daemons.Options)) *world {
 	go func() { served <- d.Serve(serving) }()
 	t.Cleanup(func() {
 		stop()
-		<-served // requests that were cut off are no fault
+		<-served //nolint:errcheck // requests that were cut off are no fault
 	})
 	return &world{Cluster: cl, client: c, url: d.URL()}
 }

@@ -33,7 +33,7 @@ for name in boto3 botocore s3transfer jmespath dateutil urllib3 six.py; do
 done
 find python/boto*/data -mindepth 1 -maxdepth 1 -type d ! -name s3 -exec rm -r {} +
 npm install --prefix nodejs --cache npm-cache --ignore-scripts --no-audit \
-	@aws-sdk/client-s3@3.1194.0 @aws-sdk/lib-storage@3.1193.0 @aws-sdk/s3-request-presigner@3.1184.0
+	@aws-sdk/client-s3@3.1203.0 @aws-sdk/lib-storage@3.1203.0 @aws-sdk/s3-request-presigner@3.1203.0
 `)
 }
 

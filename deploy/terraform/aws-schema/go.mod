@@ -1,6 +1,6 @@
 module github.com/rubato-faas/rubato/deploy/terraform/aws-schema
 
-go 1.26.0
+go 1.27.0
 
 require github.com/hashicorp/terraform-plugin-go v0.31.0
 

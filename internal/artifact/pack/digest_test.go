@@ -30,7 +30,7 @@ func TestDigestIsTheSameOnEverySystem(t *testing.T) {
 		"bootstrap*": "#!/bin/sh\n", "bin/tool*": "\x7fELF\x02\x01\x01", "tool.exe": "MZ",
 		".rubatoignore": "/lib/sub/*.log\r\nbuild/\r\n", "lib/sub/a.log": "", "lib/build/a": "", "lib/sub/B.LOG": "",
 		"lib/.rubatoignore": "sub/private", "lib/sub/private": "", ".DS_Store": "",
-	}), "0c9ec5918231efd30bc555eac645b58a4eab0b7beea210feb608ddf5f4d5db25")
+	}), "f5502a4ff5f73c2c2aa96fc6a92c41d14e41d8e4437723bc068db6d77adebab3")
 }
 
 func TestDigestOfLinksIsTheSameOnEverySystem(t *testing.T) {
@@ -40,5 +40,5 @@ func TestDigestOfLinksIsTheSameOnEverySystem(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	checkDigest(t, dir, "855640a52e564f2c37c5ed692a3253cace4e816bf4dd4008b70e09766f8fa90c")
+	checkDigest(t, dir, "e19ec3acfa303053a49365059e9edb5936aff5c70ed0ed8e11ba42946fd6ce2d")
 }

@@ -52,7 +52,7 @@ func (b *Bar) Reader(r io.Reader) io.Reader {
 		return r
 	}
 	b.bar.SetCurrent(0)
-	return b.bar.ProxyReader(r)
+	return io.TeeReader(r, b) // ProxyReader rejects a completed bar, as when an upload is retried
 }
 
 // Done removes the bar. It clears the terminal below it, so call it before printing.

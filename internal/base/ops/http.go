@@ -116,7 +116,7 @@ func Serve(ctx context.Context, ln net.Listener, h http.Handler, l Limits) error
 	// The listener closes first. Otherwise the clients that drain asks to disconnect would connect again, and Shutdown
 	// would drop their requests. A client that cannot connect knows that a retry elsewhere is safe.
 	_ = ln.Close() // it fails only if it is closed already
-	<-served
+	<-served       //nolint:errcheck // it only says that the listener has closed
 	p.drain()
 	grace, cancel := context.WithTimeout(base, l.Grace)
 	defer cancel()

@@ -30,7 +30,7 @@ const npmOutput = `test "$1" = --version && exec echo 10.3.0
 `
 
 func TestLayerIsTheSameOnEverySystem(t *testing.T) {
-	const want = "b3dea721c5847995b41d873a4bf1807b6b1a5b945ec92d23ac8f317709eccbc6"
+	const want = "30206f96de4c8e0327e39b1387b20b58d71b151ba8e69338f04f3f535d032e7e"
 	const links = `ln -s ../@s/a/cli.js .bin/a; ln -s ../b/b.js @s/a/node_modules/.bin/b`
 	for host, programs := range map[string]string{
 		linux: links, darwin: links, windows: `touch .bin/a .bin/a.cmd .bin/a.ps1 @s/a/node_modules/.bin/b.cmd`,

@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 	"golang.org/x/time/rate"
 
 	"github.com/rubato-faas/rubato/api"
@@ -197,7 +197,7 @@ func get(ctx context.Context, store objectstore.Store, key string) (_ io.ReadClo
 	}, backoff.WithMaxTries(getAttempts), backoff.WithBackOff(&backoff.ExponentialBackOff{
 		InitialInterval: getInterval, RandomizationFactor: 0.25, Multiplier: 3, MaxInterval: time.Second,
 	}))
-	return r, info, err
+	return r, info, backoff.LastError(err)
 }
 
 // Limits of get. The pauses are about 20, 60, 180 and 540 ms.

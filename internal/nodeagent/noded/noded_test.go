@@ -374,8 +374,8 @@ func TestDrainFinishesTheRunningCall(t *testing.T) {
 		t.Fatalf("a draining node took a call: %+v", c)
 	}
 	select {
-	case <-ended:
-		t.Fatal("the node ended while a call ran")
+	case err := <-ended:
+		t.Fatalf("the node ended while a call ran: %v", err)
 	default:
 	}
 	close(goOn)

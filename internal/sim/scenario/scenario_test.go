@@ -478,14 +478,14 @@ func TestReadCSV(t *testing.T) {
 		t.Errorf("%+v", tr)
 	}
 	for text, want := range map[string]string{
-		"":                                    "no header",
-		"at,function,exec_ms\n":               "no column at_ms",
-		"at_ms,function,exec_ms\n1,a\n":       "row 2: 2 columns: want 3",
-		"at_ms,function,exec_ms\nx,a,1\n":     `row 2, column at_ms: "x": want a number`,
-		"at_ms,function,exec_ms\n1,a,-1\n":    "column exec_ms",
-		"at_ms,function,exec_ms\n1,a,NaN\n":   "column exec_ms",
-		"at_ms,function,exec_ms\n1,\"a,1\n":   "csv",
-		"at_ms,function,exec_ms\n1,a,1e300\n": "from 0 to",
+		"":                                                        "no header",
+		"at,function,exec_ms\n":                                   "no column at_ms",
+		"at_ms,function,exec_ms\n1,a\n":                           "row 2: 2 columns: want 3",
+		"at_ms,function,exec_ms\nx,a,1\n":                         `row 2, column at_ms: "x": want a number`,
+		"at_ms,function,exec_ms\n1,a,-1\n":                        "column exec_ms",
+		"at_ms,function,exec_ms\n1,a,NaN\n":                       "column exec_ms",
+		"at_ms,function,exec_ms\n1,\"a,1\n":                       "csv",
+		"at_ms,function,exec_ms\n1,a,1e300\n":                     "from 0 to",
 		"at_ms,function,exec_ms\n1," + strings.Repeat("a", 2<<20): "a row of more than",
 		strings.Repeat("a,", 2<<20):                               "a row of more than",
 	} {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -65,7 +65,7 @@ func (m *Manager) removeFromBroker(r *api.Resource, s *subscription) {
 	}
 	if err != nil {
 		m.deps.Log.Warn("cannot remove a deleted source from its broker, which keeps its messages until it expires",
-			"tenant", r.Tenant, "source", r.Name, "err", err)
+			"tenant", r.Tenant, "source", r.Name, "err", backoff.LastError(err))
 	}
 	if m.deps.Dir != "" {
 		_ = os.Remove(m.removalFile(r.Source.ID)) // a second removal does no harm

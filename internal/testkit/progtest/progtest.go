@@ -108,7 +108,10 @@ func Release(t testing.TB, commit string) string {
 			if _, err := run(root, "sh", "-c", unpack, "sh", commit, source); err != nil {
 				return fmt.Errorf("release %s (a shallow clone needs \"git fetch --unshallow\"): %w", commit, err)
 			}
-			if _, err := run(source, "go", "build", "-ldflags=-s -w", "-o", out+".part", "./cmd/rubato"); err != nil {
+			// Releases up to 0.10.0 had the first implementation of encoding/json, and most do not compile without it.
+			_, err := run(source, "env", "GOEXPERIMENT=nojsonv2",
+				"go", "build", "-ldflags=-s -w", "-o", out+".part", "./cmd/rubato")
+			if err != nil {
 				return err
 			}
 			return os.Rename(out+".part", out)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidwall/btree"
+	"github.com/tidwall/btree/v2"
 )
 
 // sortedKeys has the keys of a map in order, so that one tenant's part or one page is read without all the others. It
@@ -31,13 +31,15 @@ func (s *sortedKeys) remove(key string) {
 func (s *sortedKeys) each(prefix, after string) iter.Seq[string] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	keys := s.keys.Copy() // it shares all nodes until they change
+	keys := s.keys.Clone() // it shares all nodes until they change
 	return func(yield func(string) bool) {
-		keys.Ascend(max(prefix, after), func(key string) bool {
+		for key := range keys.Ascend(max(prefix, after)) {
 			if key == after {
-				return true
+				continue
 			}
-			return strings.HasPrefix(key, prefix) && yield(key)
-		})
+			if !strings.HasPrefix(key, prefix) || !yield(key) {
+				return
+			}
+		}
 	}
 }

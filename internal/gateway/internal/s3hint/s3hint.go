@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 
 	"github.com/rubato-faas/rubato/api"
 )
@@ -179,7 +179,8 @@ func (s *scanner) value(r role, in *siblings) {
 		}
 	case '0':
 		if r == roleSize {
-			in.bytes = max(t.Int(), 0)
+			size, _ := t.Int() // a fraction is truncated and an overflow saturates, which is enough for a hint
+			in.bytes = max(size, 0)
 		}
 	case '"':
 		switch text := t.String(); {
