@@ -104,14 +104,11 @@ func Release(t testing.TB, commit string) string {
 				return nil
 			}
 			source := t.TempDir()
-			const unpack = `git archive -o "$2/source.tar" "$1" && tar -xf "$2/source.tar" -C "$2"`
-			if _, err := run(root, "sh", "-c", unpack, "sh", commit, source); err != nil {
+			_, err := run(root, "sh", "deploy/package/earlier.sh", commit, source)
+			if err != nil {
 				return fmt.Errorf("release %s (a shallow clone needs \"git fetch --unshallow\"): %w", commit, err)
 			}
-			// Releases up to 0.10.0 had the first implementation of encoding/json, and most do not compile without it.
-			_, err := run(source, "env", "GOEXPERIMENT=nojsonv2",
-				"go", "build", "-ldflags=-s -w", "-o", out+".part", "./cmd/rubato")
-			if err != nil {
+			if _, err := run(source, "go", "build", "-ldflags=-s -w", "-o", out+".part", "./cmd/rubato"); err != nil {
 				return err
 			}
 			return os.Rename(out+".part", out)
