@@ -114,16 +114,16 @@ func (a *accounts) applyLinkLocked(ns *server.Server, account string) error {
 	return a.update(ns, claims)
 }
 
-// update adds or replaces an account. A server that has yet to start loads it from the resolver. But NATS cannot decode
+// update adds or replaces an account. A server that has yet to start loads it from the resolver. But NATS cannot encode
 // a token with more than about 11,000 revocations. The resolver then keeps its previous token, and the server loads
 // that one at once and gets the claims directly, so that it has them before it accepts a connection.
 func (a *accounts) update(ns *server.Server, claims *jwt.AccountClaims) error {
 	claims.SigningKeys.Add(PublicKey(a.signer))
 	token, err := claims.Encode(a.operator)
-	if err != nil {
+	if err != nil && !errors.Is(err, jwt.ErrTokenTooLarge) {
 		return err
 	}
-	if len(token) <= jwt.MaxTokenSize {
+	if err == nil {
 		err = ns.AccountResolver().Store(claims.Subject, token)
 		if err != nil || !ns.Running() {
 			return err
