@@ -112,7 +112,8 @@ const nodeApp = `
 const helper = require("helper");
 exports.handler = async (event, context) => {
   if (event.do === "fail") throw new TypeError("no luck", { cause: "the cause" });
-  if (event.do === "heap") return require("v8").getHeapStatistics().heap_size_limit < 200 << 20;
+  // The limit includes a young generation of 48 to 192 MB, depending on the version. The default is gigabytes.
+  if (event.do === "heap") return require("v8").getHeapStatistics().heap_size_limit <= (128 + 192) << 20;
   if (event.do === "context") {
     const left = context.getRemainingTimeInMillis();
     return [context.awsRequestId, context.functionName, context.functionVersion, context.memoryLimitInMB,

@@ -49,26 +49,12 @@ func Write(dir string) error {
 func Command(interpreter, dir string, memoryMB int, web bool) (args []string, ok bool) {
 	path, ok := Found()[interpreter]
 	args = []string{path}
-	if interpreter == "nodejs" {
-		args = append(args, heapFlags(Versions()[interpreter], memoryMB)...)
+	if interpreter == "nodejs" { // by default, it aborts when its heap reaches about half of the memory
+		args = append(args, "--max-old-space-size="+strconv.Itoa(memoryMB))
 	}
 	p := kinds[interpreter].handler
 	if web {
 		p = kinds[interpreter].server
 	}
 	return append(args, filepath.Join(dir, p)), ok
-}
-
-// heapFlags fits the heap of a major version of Node.js to a function's memory.
-func heapFlags(version string, memoryMB int) []string {
-	// By default, Node.js aborts when its heap reaches about half of the memory.
-	flags := []string{"--max-old-space-size=" + strconv.Itoa(memoryMB)}
-
-	// Versions after 22 have two semi-spaces of 32 MB or more on an ordinary host, so garbage alone can fill a small
-	// function's memory. An eighth gives a function of 128 MB the 16 MB of earlier versions.
-	major, err := strconv.Atoi(version)
-	if err == nil && major > 22 && memoryMB <= 256 {
-		flags = append(flags, "--max-semi-space-size="+strconv.Itoa(memoryMB/8))
-	}
-	return flags
 }
