@@ -21,7 +21,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"

@@ -13,8 +13,6 @@ import (
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v4"
-
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached"
 )
@@ -48,15 +46,6 @@ func (a *Attachment) UnmarshalText(text []byte) error {
 		}
 	}
 	return nil
-}
-
-// UnmarshalYAML reads a mapping or the text form. Without it, the library would accept only the text form.
-func (a *Attachment) UnmarshalYAML(n *yaml.Node) error {
-	if n.Kind == yaml.ScalarNode {
-		return a.UnmarshalText([]byte(n.Value))
-	}
-	type fields Attachment // without its methods
-	return n.Decode((*fields)(a))
 }
 
 var sizeRE = regexp.MustCompile(`(?i)^([0-9]{1,6}(?:\.[0-9]+)?) ?([mg])i?b?$`)

@@ -3,7 +3,7 @@ package conf
 import (
 	"fmt"
 
-	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v3"
 )
 
 // Limits of a configuration file, beside MaxFileBytes. A file that exceeds one is rejected.

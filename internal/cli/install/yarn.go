@@ -9,7 +9,7 @@ import (
 	"runtime"
 	"strings"
 
-	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v3"
 )
 
 // isBerry reports whether the lock file is that of Yarn 2 or later.

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/nats-io/nkeys"
-	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nkeys"
-	"go.yaml.in/yaml/v4"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/durable"
