@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -227,7 +228,15 @@ func (r *Runtime) load(ctx context.Context, digest, artifact string) (*program, 
 	return p, nil
 }
 
+// initWazero must precede each creation of a cache or a compiling runtime. The first one stores wazero's version in a
+// global variable without a lock, and later ones only read it.
+var initWazero = sync.OnceFunc(func() {
+	ctx := context.Background()
+	_ = wazero.NewRuntime(ctx).Close(ctx) // it has no module that could fail to close
+})
+
 func (r *Runtime) compile(ctx context.Context, dir string, bin []byte) (*program, error) {
+	initWazero()
 	cache, err := wazero.NewCompilationCacheWithDir(dir)
 	if err != nil {
 		return nil, err

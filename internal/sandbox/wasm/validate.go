@@ -45,6 +45,7 @@ func Validate(bin []byte, memoryMB int) error {
 // validateCode lets wazero validate a module. It has no function for that alone. But it validates before it compiles,
 // and parallel workers compile nothing once their context is canceled.
 func validateCode(bin []byte) (err error) {
+	initWazero()
 	rt := wazero.NewRuntime(context.Background())
 	defer func() {
 		if cause := recover(); cause != nil { // wazero panics on some invalid instructions
