@@ -231,7 +231,7 @@ func startModernCluster(t *testing.T) *modernCluster {
 	c.env = append(os.Environ(), "PATH="+tools+"/bin:"+os.Getenv("PATH"), "TOOLS="+tools, "RUBATO_SERVER="+c.server,
 		"XDG_CACHE_HOME="+t.TempDir(), "GOCACHE="+goCache(t), "NUXT_TELEMETRY_DISABLED=1", "ASTRO_TELEMETRY_DISABLED=1",
 		"WRANGLER_SEND_METRICS=false", "WRANGLER_HIDE_BANNER=true", "CLOUDFLARE_CF_FETCH_ENABLED=false")
-	c.sh(t, ".", `[ -x "$TOOLS/bin/pnpm" ] || { micromamba create -qy -p "$TOOLS" -c conda-forge nodejs=24 uv
+	c.sh(t, ".", `[ -x "$TOOLS/bin/pnpm" ] || { micromamba create -qy -p "$TOOLS" -c conda-forge nodejs=26 uv
 		npm install -g --prefix "$TOOLS" pnpm@10; }`)
 	up := c.shell(t, t.TempDir(),
 		"exec rubato up --data . --zones 1 --nodes 1 --schedulers 1 --listen "+free.Addr().String())

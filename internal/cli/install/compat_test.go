@@ -135,9 +135,9 @@ func TestCompatNPM(t *testing.T) {
 
 func TestCompatScriptsInEachNPM(t *testing.T) {
 	needtest.Programs(t, "micromamba", "npm", "git")
-	tools := progtest.Generated(t, "npm-versions", `micromamba create -qy -p "$PWD/env" -c conda-forge nodejs=24
+	tools := progtest.Generated(t, "npm-versions", `micromamba create -qy -p "$PWD/env" -c conda-forge nodejs=26
 		for major in 9 10 11 12; do npm install --silent --prefix $major npm@$major; done`)
-	scripts := Target{Interpreter: pack.Node, Arch: runtime.GOARCH, Version: "24", Scripts: true}
+	scripts := Target{Interpreter: pack.Node, Arch: runtime.GOARCH, Version: "26", Scripts: true}
 	for _, major := range []string{"9", "10", "11", "12"} {
 		t.Run(major, func(t *testing.T) {
 			t.Setenv("PATH", fmt.Sprintf("%s/%s/node_modules/.bin:%[1]s/env/bin:%[3]s", tools, major, os.Getenv("PATH")))
