@@ -48,7 +48,7 @@ func withApt(t *testing.T, script string) {
 	needtest.Programs(t, "unattended-upgrade", "apt-ftparchive", "gpg")
 	const section = "upgrade-shops-that-nobody-can-reach-"
 	blocks := doctest.Blocks(t, "../../docs/guides/fleet.md")
-	replace := doctest.Blocks(t, "../../docs/guides/upgrades.md")["replace-the-key-file-of-shops-1"]
+	replace := doctest.Blocks(t, "../../docs/guides/upgrades.md")["security-actions-1"]
 	cmd := exec.CommandContext(t.Context(), "unshare", append(own, "--mount", "bash", "-exc", aptPrelude+script)...)
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "GNUPGHOME="+t.TempDir(), "CREATE="+blocks[section+"1"],
