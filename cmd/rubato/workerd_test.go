@@ -69,7 +69,7 @@ var wranglerProjects = map[string]wranglerProject{
 		files: map[string]string{
 			"package.json": `{"type": "module", "scripts": {"build": "vite build"},
 				"dependencies": {"react": "latest", "react-dom": "latest"}, "devDependencies": {"vite": "latest",
-				"@vitejs/plugin-react": "latest", "@cloudflare/vite-plugin": "latest", "wrangler": "^4"}}`,
+				"@vitejs/plugin-react": "latest", "@cloudflare/vite-plugin": "^1", "wrangler": "^4"}}`,
 			"vite.config.js": `import react from "@vitejs/plugin-react";
 				import { cloudflare } from "@cloudflare/vite-plugin";
 				export default { plugins: [react(), cloudflare()],
