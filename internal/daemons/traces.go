@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -24,24 +25,49 @@ type traces struct {
 	to       *collector
 }
 
-// newTraces returns nil if the environment names no collector. The OpenTelemetry libraries read all settings from
-// their standard variables.
+// otlpPrefix begins the names of the exporter's environment variables.
+const otlpPrefix = "OTEL_EXPORTER_OTLP_"
+
+// otlpSetting returns a setting of the exporter. The variable for traces overrides the general one.
+func otlpSetting(name string) string {
+	return strings.TrimSpace(cmp.Or(os.Getenv(otlpPrefix+"TRACES_"+name), os.Getenv(otlpPrefix+name)))
+}
+
+// newTraceClient returns the client for the collector at endpoint.
+//
+// The libraries ignore the INSECURE variables beside the schemes http and https. Existing installations rely on those
+// variables overriding the scheme, so the client gets a URL with the scheme that they select.
+func newTraceClient(endpoint url.URL) otlptrace.Client {
+	switch strings.ToLower(otlpSetting("INSECURE")) {
+	case "": // the scheme decides
+	case "true":
+		endpoint.Scheme = "http"
+	default:
+		endpoint.Scheme = "https"
+	}
+	if otlpSetting("PROTOCOL") == "grpc" {
+		return otlptracegrpc.NewClient(otlptracegrpc.WithEndpointURL(endpoint.String()))
+	}
+	if os.Getenv(otlpPrefix+"TRACES_ENDPOINT") == "" { // the general endpoint is the base of each signal's URL
+		endpoint = *endpoint.JoinPath("v1/traces")
+	}
+	return otlptracehttp.NewClient(otlptracehttp.WithEndpointURL(endpoint.String()))
+}
+
+// newTraces returns nil if the environment names no collector. All settings come from OpenTelemetry's standard
+// variables.
 func newTraces(ctx context.Context, scheduler string, log *slog.Logger) *traces {
-	const prefix = "OTEL_EXPORTER_OTLP_"
-	endpoint := cmp.Or(os.Getenv(prefix+"TRACES_ENDPOINT"), os.Getenv(prefix+"ENDPOINT"))
+	endpoint := otlpSetting("ENDPOINT")
 	if endpoint == "" {
 		return nil
 	}
 	// Without a host, the libraries would use their default address.
-	if u, err := url.Parse(endpoint); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		log.Warn("no traces: " + prefix + "ENDPOINT must be a URL such as http://collector:4318")
+	u, err := url.Parse(endpoint)
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+		log.Warn("no traces: " + otlpPrefix + "ENDPOINT must be a URL such as http://collector:4318")
 		return nil
 	}
-	client := otlptracehttp.NewClient()
-	if cmp.Or(os.Getenv(prefix+"TRACES_PROTOCOL"), os.Getenv(prefix+"PROTOCOL")) == "grpc" {
-		client = otlptracegrpc.NewClient()
-	}
-	exporter, err := otlptrace.New(ctx, client)
+	exporter, err := otlptrace.New(ctx, newTraceClient(*u))
 	if err != nil {
 		log.Warn("no traces", "err", err)
 		return nil

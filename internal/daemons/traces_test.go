@@ -2,12 +2,14 @@ package daemons_test
 
 import (
 	"context"
+	"encoding/pem"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -191,22 +193,89 @@ func (c *grpcCollector) Export(_ context.Context, r *coltracepb.ExportTraceServi
 }
 
 func TestTracesByGRPC(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	for scheme, insecure := range map[string]string{"http": "", "https": "true"} {
+		t.Run(scheme, func(t *testing.T) {
+			ln, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			c := &grpcCollector{took: make(chan string, 1)}
+			s := grpc.NewServer()
+			coltracepb.RegisterTraceServiceServer(s, c)
+			go func() { _ = s.Serve(ln) }() // until Stop
+			defer s.Stop()
+			t.Setenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", scheme+"://"+ln.Addr().String())
+			t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")
+			t.Setenv("OTEL_EXPORTER_OTLP_INSECURE", insecure)
+			if got := exportSpan(t, c.took); got != "call" {
+				t.Errorf("the collector has %q", got)
+			}
+		})
 	}
-	c, s := &grpcCollector{took: make(chan string, 1)}, grpc.NewServer()
-	coltracepb.RegisterTraceServiceServer(s, c)
-	go func() { _ = s.Serve(ln) }() // until Stop
-	defer s.Stop()
-	t.Setenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "http://"+ln.Addr().String())
-	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")
-	tracer, stop := daemons.TracerOf(t.Context(), "s1", slog.New(slog.DiscardHandler))
+}
+
+// exportSpan exports a span named "call" as the environment says, and returns the collector's first report.
+func exportSpan(t *testing.T, reports <-chan string) string {
+	t.Helper()
+	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "10")
+	log, lines := logtest.New()
+	tracer, stop := daemons.TracerOf(t.Context(), "s1", log)
+	defer stop()
+	if tracer == nil {
+		t.Fatal(<-lines)
+	}
 	_, span := tracer.Start(t.Context(), "call")
 	span.End()
-	stop()
-	if got := <-c.took; got != "call" {
-		t.Errorf("the collector has %q", got)
+	select {
+	case report := <-reports:
+		return report
+	case warning := <-lines:
+		t.Fatal(warning)
+		return ""
+	}
+}
+
+// The variables INSECURE and TRACES_INSECURE override the endpoint's scheme. Without them, the scheme decides.
+func TestTracesUseTLSAsConfigured(t *testing.T) {
+	for _, c := range []struct {
+		name, variable, endpoint, insecure, tracesInsecure string
+		tls                                                bool
+		path                                               string
+	}{
+		{"https alone", "ENDPOINT", "https://%s", "", "", true, "/v1/traces"},
+		{"http alone", "ENDPOINT", "http://%s", "", "", false, "/v1/traces"},
+		{"insecure http", "ENDPOINT", "http://%s/", "true", "", false, "/v1/traces"},
+		{"insecure https", "ENDPOINT", "https://%s", "true", "", false, "/v1/traces"},
+		{"base path", "ENDPOINT", "https://%s/otlp/", " True ", "", false, "/otlp/v1/traces"},
+		{"whole path", "TRACES_ENDPOINT", "https://%s/spans ", "", "true", false, "/spans"},
+		{"secure http", "ENDPOINT", "http://%s", "false", "", true, "/v1/traces"},
+		{"traces take precedence", "ENDPOINT", "https://%s", "true", "false", true, "/v1/traces"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			paths := make(chan string, 1)
+			s := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				paths <- r.URL.Path
+			}))
+			defer s.Close()
+			if c.tls {
+				s.StartTLS()
+				file := filepath.Join(t.TempDir(), "ca.pem")
+				certificate := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})
+				err := os.WriteFile(file, certificate, 0o600)
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Setenv("OTEL_EXPORTER_OTLP_CERTIFICATE", file)
+			} else {
+				s.Start()
+			}
+			t.Setenv("OTEL_EXPORTER_OTLP_"+c.variable, fmt.Sprintf(c.endpoint, s.Listener.Addr()))
+			t.Setenv("OTEL_EXPORTER_OTLP_INSECURE", c.insecure)
+			t.Setenv("OTEL_EXPORTER_OTLP_TRACES_INSECURE", c.tracesInsecure)
+			if got := exportSpan(t, paths); got != c.path {
+				t.Errorf("the spans went to %s, want %s", got, c.path)
+			}
+		})
 	}
 }
 
