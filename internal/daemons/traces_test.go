@@ -222,7 +222,7 @@ func exportSpan(t *testing.T, reports <-chan string) string {
 	tracer, stop := daemons.TracerOf(t.Context(), "s1", log)
 	defer stop()
 	if tracer == nil {
-		t.Fatal(<-lines)
+		t.Fatal("tracing is off")
 	}
 	_, span := tracer.Start(t.Context(), "call")
 	span.End()
@@ -231,8 +231,10 @@ func exportSpan(t *testing.T, reports <-chan string) string {
 		return report
 	case warning := <-lines:
 		t.Fatal(warning)
-		return ""
+	case <-time.After(time.Minute):
+		t.Fatal("the collector received no span")
 	}
+	return ""
 }
 
 // The variables INSECURE and TRACES_INSECURE override the endpoint's scheme. Without them, the scheme decides.
