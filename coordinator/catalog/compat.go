@@ -10,8 +10,8 @@ import (
 )
 
 // Which version of the log a command, a snapshot or a function needs. Release 0.1.0 reads version 1, 0.2.0 reads up to
-// 2, and so on to 0.9.0 and 0.10.0, which both read up to 9. Only daemons of 0.10.0 run beside newer ones during an
-// upgrade, but joined sites may run any release from 0.7.0 on.
+// 2, and so on to 0.9.0 and 0.10.0, which both read up to 9. Only daemons and joined sites of 0.11.0, which reads up to
+// 10, run beside newer ones during an upgrade.
 
 // Version returns the oldest version that has everything in the command. So replicas of the release before read all
 // commands that do not need more.

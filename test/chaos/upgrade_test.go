@@ -10,7 +10,7 @@ import (
 )
 
 // previous is the commit of the only release whose clusters can be upgraded to this version while they run.
-const previous = "7acc3d6e"
+const previous = "f2017737"
 
 // Three machines are upgraded from the previous release under load. No call with a key fails, and no call runs twice.
 // With the leader first, each release leads the other once. make chaos tries all orders.

@@ -15,7 +15,7 @@ import (
 )
 
 // The commits of the previous release, and of the last one whose nodes can be told from it.
-const previous, unsupported = "7acc3d6e", "1a12ec2b"
+const previous, unsupported = "f2017737", "1a12ec2b"
 
 // mixedZone starts a coordinator, the leader s1, the standby s2 and the node n1, and returns the gateways. The daemons
 // old run a release.

@@ -26,8 +26,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 
-// oldestSite is the commit of 0.7.0, the oldest release whose joined sites are served.
-const oldestSite = "efa1bfc0"
+// oldestSite is the commit of 0.11.0, the oldest release whose joined sites are supported.
+const oldestSite = "f2017737"
 
 var poller = polltest.Poller{Timeout: time.Minute, Interval: 200 * time.Millisecond}
 

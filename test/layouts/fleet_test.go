@@ -34,7 +34,7 @@ func TestOneApplicationServesAllShopsAndTheHubSeesThem(t *testing.T) {
 		t.Errorf("the gateway has lost the pattern: %s", again)
 	}
 	bonn.see("invoke printer", `10\.1\.0\.9`)
-	ulm.see("invoke printer", "RUBATO_CURRENT_SITE") // it runs there, but without the variable
+	ulm.see("invoke printer", `10\.2\.0\.17`)
 	eu.see("invoke printer", "pattern .*does not match zone eu")
 	eu.see("invoke printer --async", `shop-\*.*zone eu`)
 
@@ -44,7 +44,7 @@ func TestOneApplicationServesAllShopsAndTheHubSeesThem(t *testing.T) {
 	eu.see("doctor", `(?s)NOTE +site shop-kiel: has not linked yet.*revoke`)
 	eu.do("schedule add early @yearly --function printer --zone shop-kiel")
 	c.start()
-	eu.see("schedules", `(?s)fails in zone shop-kiel.*missing in zone shop-ulm`)
+	eu.see("schedules", "fails in zone shop-kiel")
 	eu.do("GET /v1/schedules/check", `"shop-bonn": ?"ok"`)
 	eu.see("doctor", `(?s)zone shop-kiel: machine shop-kiel: .*expires.*zone shop-kiel: most of its last calls`)
 	hub.server = "https://" + hub.address + ":7080"

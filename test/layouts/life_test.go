@@ -186,7 +186,7 @@ func TestSitesOfSeveralMachinesAndOfTheLastReleaseLink(t *testing.T) {
 	big.see("nodes", "second .*live")
 	c.addShop("unplugged")
 	eu.see("site renew --out c --yes --days 800 --except big",
-		`(?s)\A[^/]*1/2\] old.*runs release 0.7.*unplugged.*offline`)
+		`(?s)\A[^/]*1/2\] old.*renewed.*unplugged.*offline`)
 	eu.do("site renew big --out c --yes --days 800", "big/big: renewed", "big/second: renewed")
 
 	mailed := strings.ReplaceAll(c.read("c/old.join"), "\n", "\r\n")

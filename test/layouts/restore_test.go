@@ -13,8 +13,6 @@ import (
 
 func TestShopsFollowARestoredHub(t *testing.T) { restoreFleet(t, oldestSite) }
 
-func TestShopsOfLaterReleasesFollowARestoredHub(t *testing.T) { restoreFleet(t, "475d8da5") }
-
 // hide makes a shop unreachable at the address that the cluster directory has, as a router would.
 func (m *machine) hide() {
 	file := "c/" + m.name + "/site.yaml"

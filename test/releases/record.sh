@@ -91,6 +91,9 @@ fi
 if ./rubato deploy --help | grep -q finish-abandoned; then # log version 9
 	./rubato deploy marked noop.wasm --forward-first-calls=false
 fi
+# A call that stays in the queue, since its function is paused.
+./rubato deploy paused noop.wasm --max-running 0
+./rubato invoke paused --async --input notes.txt >out/queued.txt
 ./rubato record --out out/calls.jsonl --for 5s &
 recorder=$!
 for _ in 1 2 3; do
@@ -107,4 +110,5 @@ up=
 cp data/zones/edge-s1/catalog.json out
 rm -rf data/nodes/*/wasm data/nodes/*/process # caches, with machine code
 tar -cS --owner=0 --group=0 --numeric-owner data | gzip -9n >out/data.tar.gz
+sh "$here/record-init.sh" "$tmp/rubato" "$tmp/out"
 mv out "$out"

@@ -3,6 +3,7 @@ package releases
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -29,7 +31,7 @@ func TestMain(m *testing.M) { os.Exit(progtest.Main(m)) }
 // logVersions has the newest version of the log that each release reads.
 var logVersions = map[string]int{
 	"9486494": 1, "c1c5be32": 2, "1a12ec2b": 3, "85664995": 4, "1130bbe3": 5, "daf95b0b": 6, "efa1bfc0": 7,
-	"475d8da5": 8, "8c7343f1": 9, "7acc3d6e": 9,
+	"475d8da5": 8, "8c7343f1": 9, "7acc3d6e": 9, "f2017737": 10,
 }
 
 func check(t *testing.T, err error) {
@@ -130,7 +132,46 @@ func TestDataDirectory(t *testing.T) {
 	eachRelease(t, func(t *testing.T, dir string) {
 		tmp := t.TempDir()
 		run(t, "tar", "-xzf", filepath.Join(dir, "data.tar.gz"), "-C", tmp)
-		checkContent(t, up(t, filepath.Join(tmp, "data")), dir)
+		cluster := up(t, filepath.Join(tmp, "data"))
+		checkContent(t, cluster, dir)
+		if logVersions[filepath.Base(dir)] >= 10 { // earlier samples have no queued call
+			checkQueuedCall(t, cluster, strings.TrimSpace(string(read(t, dir, "queued.txt"))))
+		}
+	})
+}
+
+// checkQueuedCall resumes the paused function of record.sh, and waits for the call that the release has queued.
+func checkQueuedCall(t *testing.T, cl *daemons.Cluster, id string) {
+	t.Helper()
+	c, err := client.New(cl.GatewayURLs())
+	check(t, err)
+	_, err = c.SetMaxRunning(t.Context(), "paused", nil)
+	check(t, err)
+	polltest.NoError(t, "the queued call has succeeded", func() error {
+		state, err := c.Result(t.Context(), id)
+		if err == nil && (state.State != "done" || state.Code != api.CodeOK) {
+			err = fmt.Errorf("its state is %+v", state)
+		}
+		return err
+	})
+}
+
+// The directory of "rubato init" has the settings of machines, and the keys from which their credentials are renewed.
+func TestClusterDirectory(t *testing.T) {
+	rubato := progtest.Rubato(t)
+	eachRelease(t, func(t *testing.T, dir string) {
+		if logVersions[filepath.Base(dir)] < 2 { // 0.1.0 did not have the command
+			return
+		}
+		tmp := t.TempDir()
+		run(t, "tar", "-xzf", filepath.Join(dir, "init.tar.gz"), "-C", tmp)
+		cluster := filepath.Join(tmp, "rubato-cluster")
+		run(t, rubato, "site", "-c", filepath.Join(cluster, "m1", "site.yaml"), "--print-config")
+		before := read(t, cluster, "m1/cert.pem")
+		run(t, rubato, "init", "renew", "--out", cluster)
+		if bytes.Equal(read(t, cluster, "m1/cert.pem"), before) {
+			t.Error("the certificate was not renewed")
+		}
 	})
 }
 

@@ -29,7 +29,7 @@ import (
 var volatile = regexp.MustCompile(`(?i)(request.?id|call.id|\.time(Epoch)?|STREAM_NAME|RUNTIME_API|[._]PORT)(\.0)?$`)
 
 // previous is the commit of the latest release.
-const previous = "7acc3d6e"
+const previous = "f2017737"
 
 // intended has, for each release, what its functions see differently today.
 var intended = map[string]*regexp.Regexp{
@@ -44,6 +44,7 @@ var intended = map[string]*regexp.Regexp{
 	"efa1bfc0": regexp.MustCompile(`^$`),
 	"475d8da5": regexp.MustCompile(`^$`),
 	"8c7343f1": regexp.MustCompile(`^$`),
+	"7acc3d6e": regexp.MustCompile(`^$`),
 	previous:   regexp.MustCompile(`^$`),
 }
 

@@ -13,11 +13,11 @@ import (
 
 func TestCompatUpgradeAndPurge(t *testing.T) {
 	build := block(t, "guides/upgrades.md", "build-an-earlier-release-1")
-	old := progtest.Generated(t, "package-0.10.0", "(cd ../../..\n"+build+")\nmv ../../../bin/earlier/*.deb .")
+	old := progtest.Generated(t, "package-0.11.0", "(cd ../../..\n"+build+")\nmv ../../../bin/earlier/*.deb .")
 	current, err := currentPackage()
 	check(t, err)
 	m := boot(t)
-	m.install(t, old+"/rubato_0.10.0_amd64.deb")
+	m.install(t, old+"/rubato_0.11.0_amd64.deb")
 	m.startService(t)
 
 	m.install(t, current)

@@ -156,6 +156,8 @@ const commands = `
 {"Kind": 31, "Tenant": "acme", "Name": "hook", "Marks": ["forward-first-calls"],
 	"Controls": {"forward_first_calls": true}}
 {"Kind": 32, "Target": 1800000000000}
+{"Kind": 33}
+{"Kind": 1, "Target": 7, "Function": {FUNCTION, "name": "restored"}}
 `
 
 // writeLog encodes a command of each kind, and a snapshot of the catalog after them.
