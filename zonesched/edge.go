@@ -80,11 +80,8 @@ func (c *call) routeState() *routeState {
 }
 
 // failed reports whether a call has failed, also if the function has turned that into an HTTP status.
-func failed(code api.Code, head *api.HTTPResponse, result []byte) bool {
-	if head != nil {
-		return code != api.CodeOK || head.Status >= httpstatus.FirstServerError
-	}
-	return code != api.CodeOK || httpstatus.IsServerError(result)
+func failed(code api.Code, status int) bool {
+	return code != api.CodeOK || status >= httpstatus.FirstServerError
 }
 
 // completedHere notes the outcome of a call that has run in this zone.
@@ -93,7 +90,7 @@ func (pe *peers) completedHere(now time.Time, c *call, m *wire.Completion) {
 		return
 	}
 	c.fn.remotes.awayMs = 0
-	if failed(m.Code, m.HTTP, m.Result) {
+	if failed(m.Code, m.HTTPStatus()) {
 		c.fn.remotes.failsHere = true
 	} else if route := c.routeState(); route != nil {
 		*route = routeState{ranHere: true, streams: m.Streams}
@@ -108,7 +105,7 @@ func (c *call) completedThere(r *remote, a *wire.Response) {
 	}
 	switch {
 	case a.Rejected:
-	case failed(a.Code, a.HTTP, a.Result):
+	case failed(a.Code, a.HTTPStatus()):
 		r.failures++
 	default:
 		r.failures, r.works = 0, true

@@ -44,7 +44,7 @@ func (fl *fleet) noteOutcome(now time.Time, c *call, a *wire.Response) {
 	if c.inv.Sketch != nil {
 		route <<= c.inv.Sketch.Route % 64
 	}
-	if !failed(a.Code, a.HTTP, a.Result) {
+	if !failed(a.Code, a.HTTPStatus()) {
 		if o.isEvident() {
 			o.recoveredAt = now
 			o.inRow = 1 // or this outage would explain the next one
@@ -59,7 +59,7 @@ func (fl *fleet) noteOutcome(now time.Time, c *call, a *wire.Response) {
 	ran, key := now.Sub(c.run.at), c.failureKey()
 	isOverdue := o.routes != 0 && ms(ran) > hangFactor*f.slowestMs.value() // otherwise it may be a long poll
 	hung := c.hung(now, a) && (isOverdue || ran >= f.spec.Timeout)
-	isError := a.Code == api.CodeFunction || a.Code == api.CodeOK && !shedsLoad(a)
+	isError := a.Code == api.CodeFunction || a.Code == api.CodeOK && !a.ShedsLoad()
 	repeats := c.inv.Retry && !c.inv.Stalled || key != 0 && key == o.lastKey
 	onlyOthersWork := o.routes != 0 && o.routes&route == 0
 	isOutdated := c.run.at.Before(f.sick.lastSuccess.dispatchedAt)

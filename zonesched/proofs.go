@@ -1,12 +1,9 @@
 package zonesched
 
 import (
-	"strings"
 	"time"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/internal/base/sketch"
 	"github.com/rubato-faas/rubato/zonesched/internal/proof"
 )
 
@@ -41,9 +38,9 @@ func (gr *grantor) prove(c *call, a *wire.Response) {
 		gr.proofs[c.inv.Tenant] = book
 	}
 	switch {
-	case failed(a.Code, a.HTTP, a.Result):
+	case failed(a.Code, a.HTTPStatus()):
 		book.Failed(c.proofID(), c.inv.Forwarded)
-	case !isClientError(a.HTTP, a.Result) && !c.missedKey(): // only hits compare between zones
+	case !isClientError(a.HTTPStatus()) && !c.missedKey(): // only hits compare between zones
 		small := !a.Streams && resultBytes(a.Result, a.ResultRef, a.ResultBytes) <= maxProvenBytes
 		book.Succeeded(c.proofID(), a.Timing.RunMs, small)
 	}
@@ -53,12 +50,7 @@ func (gr *grantor) prove(c *call, a *wire.Response) {
 }
 
 // isClientError reports whether a response has a status of 4xx. Such a call has not done the route's work.
-func isClientError(head *api.HTTPResponse, result []byte) bool {
-	if head != nil {
-		return head.Status/100 == 4
-	}
-	return strings.HasPrefix(sketch.Field(result, "statusCode"), "4")
-}
+func isClientError(status int) bool { return status/100 == 4 }
 
 // usesProofs reports whether a call asks a zone for proofs, and follows them.
 func (pe *peers) usesProofs(c *call, g *grantIn) bool {
@@ -76,7 +68,7 @@ func (pe *peers) takeProofs(now time.Time, c *call, a *wire.Response) {
 
 // noteLocalRun measures this edge zone's speed by a call that has succeeded in it.
 func (pe *peers) noteLocalRun(now time.Time, c *call, m *wire.Completion) {
-	if !c.atEdge() || !c.provable() || isClientError(m.HTTP, m.Result) || c.missedKey() {
+	if !c.atEdge() || !c.provable() || isClientError(m.HTTPStatus()) || c.missedKey() {
 		return
 	}
 	pe.localRuns.Add(now, c.inv.Tenant, c.proofID(), m.RunMs)

@@ -1,7 +1,6 @@
 package zonesched
 
 import (
-	"bytes"
 	"math"
 	"slices"
 	"time"
@@ -121,17 +120,10 @@ func (c *call) countIfSlow(now time.Time, runMs float64) {
 	}
 }
 
-// isServerError reports whether a response has an HTTP status of 500 or more. Decoding a handler's JSON would take the
-// loop too long. The search is enough, since quotes within the body are escaped.
+// isServerError reports whether a caller gets an HTTP status of 500 or more. A plain invocation gets its result as it is.
 func isServerError(f *function, inv *api.Invocation, a *wire.Response) bool {
-	if a.HTTP != nil {
-		return a.HTTP.Status >= 500
-	}
-	if !inv.FromURL && !inv.Streams && f.spec.Web == nil {
-		return false
-	}
-	_, rest, _ := bytes.Cut(a.Result, []byte(`"statusCode"`))
-	return bytes.HasPrefix(bytes.TrimLeft(rest, `: "`), []byte("5"))
+	isHTTP := a.HTTP != nil || inv.FromURL || inv.Streams || f.spec.Web != nil
+	return isHTTP && failed(api.CodeOK, a.HTTPStatus())
 }
 
 // Runs returns the current version of a function "tenant/name" with its counts, and nothing else of a ZoneVersion.

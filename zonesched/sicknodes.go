@@ -9,7 +9,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/internal/base/httpstatus"
 )
 
 // A sick node sends heartbeats, but calls fail or hang on it, for example because it cannot reach a database. It is
@@ -124,7 +123,7 @@ func (o *suspicion) isExplainedBy(s *sickness) bool {
 // teaches reports whether the predictor learns from a completion. The time of an error is no run time, or a node on
 // which calls fail early would look fast. But a function that never succeeds has no other. f may be nil.
 func (f *function) teaches(m *wire.Completion) bool {
-	isError := m.Outcome != api.OutcomeCrash && m.Outcome != api.OutcomeTimeout && failed(m.Code, m.HTTP, m.Result)
+	isError := m.Outcome != api.OutcomeCrash && m.Outcome != api.OutcomeTimeout && failed(m.Code, m.HTTPStatus())
 	return !isError || f != nil && (f.model != "" || f.sick.successes == 0 || f.sick.inRow >= onlyFailures)
 }
 
@@ -137,11 +136,11 @@ func (fl *fleet) judge(now time.Time, c *call, a *wire.Response) {
 	c.judgeHere(now, a)
 	fl.noteOutcome(now, c, a)
 	switch {
-	case !failed(a.Code, a.HTTP, a.Result):
+	case !failed(a.Code, a.HTTPStatus()):
 		f.sick.noteKey(c.affinity)
 		f.succeededOn(n, c.run.at)
 	case c.inv.Retry && !f.sick.countsRetry(c):
-	case a.Code == api.CodeFunction, a.Code == api.CodeOK && !shedsLoad(a), c.hung(now, a):
+	case a.Code == api.CodeFunction, a.Code == api.CodeOK && !a.ShedsLoad(), c.hung(now, a):
 		fl.failedOn(now, f, n, failedCall{c.failureKey(), c.run.at, c.run.follows, f.h.hasServers() && lostSandbox(a)})
 	}
 }
@@ -150,13 +149,6 @@ func (fl *fleet) judge(now time.Time, c *call, a *wire.Response) {
 func lostSandbox(a *wire.Response) bool {
 	returnedError := a.Timing.RunMs > 0 && (len(a.Result) > 0 || a.ResultRef != "")
 	return a.Code == api.CodeFunction && !returnedError
-}
-
-func shedsLoad(a *wire.Response) bool {
-	if a.HTTP != nil {
-		return httpstatus.IsRetryLater(a.HTTP.Status, a.HTTP.Header)
-	}
-	return httpstatus.ResultIsRetryLater(a.Result)
 }
 
 // hung reports whether a call was given up long after it should have completed. Most callers do not wait for the

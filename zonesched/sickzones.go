@@ -183,13 +183,13 @@ func (c *call) judgeZone(now time.Time, a *wire.Response) {
 	}
 	switch {
 	case a.Rejected || a.Moved:
-	case !failed(a.Code, a.HTTP, a.Result):
+	case !failed(a.Code, a.HTTPStatus()):
 		h.slowestMs.add(a.Timing.RunMs)
 		for s := range c.subjects {
 			s.succeeded(now, c.run.at, s.zones[d.to])
 		}
 	case c.inv.Retry || cmp.Or(a.Timing.Version, version) != version:
-	case a.Code == api.CodeFunction, a.Code == api.CodeOK && !shedsLoad(a), hung:
+	case a.Code == api.CodeFunction, a.Code == api.CodeOK && !a.ShedsLoad(), hung:
 		if h.countsKey(c.failureKey()) {
 			c.failedThere(now, 0)
 		} else {
@@ -243,7 +243,7 @@ func (s *subject) excuse(failures int) {
 func (c *call) judgeHere(now time.Time, a *wire.Response) {
 	for s := range c.subjects {
 		switch {
-		case !failed(a.Code, a.HTTP, a.Result):
+		case !failed(a.Code, a.HTTPStatus()):
 			s.succeeded(now, c.run.at, nil)
 		case a.Code == api.CodeFunction, a.Code == api.CodeOK, c.hung(now, a):
 			s.excuse(1)

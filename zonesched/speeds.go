@@ -182,9 +182,9 @@ func (r *remote) responded(now time.Time, c *call, a *wire.Response) {
 	switch {
 	case a.Rejected:
 		wait = ms(now.Sub(c.run.at))
-	case c.atEdge() && failed(a.Code, a.HTTP, a.Result): // see remote.failures
+	case c.atEdge() && failed(a.Code, a.HTTPStatus()): // see remote.failures
 		compares = false
-	case !failed(a.Code, a.HTTP, a.Result):
+	case !failed(a.Code, a.HTTPStatus()):
 		if c.speedSample.warm {
 			wait += t.InitMs
 		}

@@ -29,7 +29,7 @@ const (
 	// Result (its last output).
 	EvStarted
 	// EvExecuted: ActExec completed. ID, Sandbox, Outcome, Code, Err (message), Result, HTTP, Streams, Broken,
-	// Status, NotDelivered, Took, Body, S3, Download, Transfer.
+	// Status, ResultStatus, NotDelivered, Took, Body, S3, Download, Transfer.
 	EvExecuted
 	// EvWorking: the function returned a result some time ago, but still works. Sandbox, Run (that call). EvReady
 	// follows.
@@ -104,6 +104,8 @@ type Event struct {
 	Streams     bool // Result is only the beginning; EvStreamClosed follows
 	Broken      bool
 	Status      StatusClass
+	// ResultStatus is wire.Completion.Status.
+	ResultStatus int
 	// NotDelivered: the function never received the call. Its sandbox had died before (Broken), or it still worked on
 	// the previous call.
 	NotDelivered bool

@@ -1,12 +1,12 @@
 package callers
 
 import (
-	"encoding/json"
 	"time"
 	"unsafe"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/httpstatus"
 	"github.com/rubato-faas/rubato/zonesched/internal/recent"
 )
 
@@ -66,20 +66,7 @@ func cacheable(a *wire.Response) bool {
 	return false
 }
 
-// maxFailure limits the responses that failed examines, because it runs on the loop. Those about errors are short.
-const maxFailure = 16 << 10
-
 // failed reports whether the function could not handle an event: it returned an error, or the HTTP status 429 or 5xx.
 func failed(a *wire.Response) bool {
-	if a.Code != api.CodeOK || len(a.Result) > maxFailure {
-		return a.Code != api.CodeOK
-	}
-	var http struct {
-		StatusCode json.Number `json:"statusCode"`
-	}
-	if json.Unmarshal(a.Result, &http) != nil {
-		return false
-	}
-	status, err := http.StatusCode.Int64()
-	return err == nil && (status == 429 || status >= 500)
+	return a.Code != api.CodeOK || httpstatus.AsksForRetry(a.HTTPStatus())
 }

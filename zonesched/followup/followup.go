@@ -11,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/httpstatus"
 )
 
 const (
@@ -123,12 +124,9 @@ func ErrorMessage(a *wire.Response) string { return a.ErrorMessage() }
 
 // WebFailure returns the status with which a web server has failed an asynchronous call, or 0.
 func WebFailure(a *wire.Response) int {
-	var response struct {
-		Status int `json:"statusCode"`
-	}
-	if a.Code != api.CodeOK || json.Unmarshal(a.Result, &response) != nil ||
-		response.Status != 429 && response.Status < 500 {
+	status := a.HTTPStatus()
+	if a.Code != api.CodeOK || !httpstatus.AsksForRetry(status) {
 		return 0
 	}
-	return response.Status
+	return status
 }

@@ -1,7 +1,6 @@
 package schedule
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -28,11 +27,8 @@ func (d *Definition) resultOf(r *wire.Response) (result, message string) {
 	if r.Code != api.CodeOK {
 		return string(r.Code), clip(r.Message)
 	}
-	var response struct {
-		Status int `json:"statusCode"`
-	}
-	if d.Path != "" && json.Unmarshal(r.Result, &response) == nil && response.Status >= 300 {
-		return string(api.CodeFunction), fmt.Sprintf("the response has status %d", response.Status)
+	if status := r.HTTPStatus(); d.Path != "" && status >= 300 {
+		return string(api.CodeFunction), fmt.Sprintf("the response has status %d", status)
 	}
 	return resultOK, ""
 }

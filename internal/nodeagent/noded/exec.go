@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/httpstatus"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/internal/sandbox"
@@ -206,6 +207,10 @@ func (s *sandboxes) invoke(ctx context.Context, m *wire.Run, b *box, began, dead
 	ev.S3 = use
 	ev.Download, ev.Transfer = times.Download, times.Transfer
 	output.end()
+	ev.ResultStatus = httpstatus.OK
+	if err == nil && res.HTTP == nil {
+		ev.ResultStatus = httpstatus.OfResult(res.Payload)
+	}
 	switch {
 	case err != nil:
 		ev.Outcome, ev.Code = classify(err)
