@@ -19,8 +19,8 @@ type Controls struct {
 	// EagerForwarding lets an edge zone send calls to a faster zone from the function's first calls on. The coordinators
 	// set it for new functions. Those of releases up to 0.7.0 lack it, since they may need a device at their site.
 	EagerForwarding bool `msgpack:"ef,omitempty" json:"eager_forwarding,omitempty"`
-	// FinishAbandoned lets a call continue after its caller has given up, if stopping it would destroy a sandbox that is
-	// expensive to replace. Functions of releases up to 0.8.0 lack it, since they may rely on the stop.
+	// FinishAbandoned lets a handler's call without an idempotency key run to its end after its caller has given up.
+	// Functions of releases up to 0.8.0 lack it, since they may rely on the stop.
 	FinishAbandoned bool `msgpack:"fa,omitempty" json:"finish_abandoned,omitempty"`
 	// ForwardFirstCalls extends EagerForwarding to a route's very first call at a site, if the route has worked in the
 	// faster zone for other sites. Functions of releases up to 0.8.0 lack it, since their first call always stays.

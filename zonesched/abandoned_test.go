@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 )
 
@@ -27,46 +28,61 @@ func (w *wired) fireAfter(d time.Duration) {
 	w.toZone(&Event{Kind: EvWake, ID: "c", Gen: w.z.calls["c"].gen})
 }
 
+var orderKey = &api.Keyed{Key: "order"}
+
 func TestWhichAbandonedCallsStop(t *testing.T) {
 	for name, c := range map[string]struct {
-		inv                api.Invocation
-		unmarked, explicit bool
-		startMs            float64
-		stops              int
+		inv                     api.Invocation
+		unmarked, web, explicit bool
+		stops                   int
 	}{
-		"state":          {inv: api.Invocation{Affinity: "k"}},
-		"slow start":     {startMs: 2000},
-		"fast start":     {startMs: 20, stops: 1},
-		"older function": {startMs: 2000, unmarked: true, stops: 1},
-		"cancellation":   {startMs: 2000, explicit: true, stops: 1},
-		"asynchronous":   {startMs: 2000, inv: api.Invocation{Async: true}, stops: 1},
-		"batch":          {startMs: 2000, inv: api.Invocation{Batch: true}, stops: 1},
+		"handler":               {},
+		"owner's choice":        {unmarked: true, stops: 1},
+		"key despite the owner": {unmarked: true, inv: api.Invocation{Keyed: orderKey}},
+		"web request":           {web: true, stops: 1},
+		"web request with key":  {web: true, inv: api.Invocation{Keyed: orderKey}},
+		"cancellation":          {explicit: true, inv: api.Invocation{Keyed: orderKey}, stops: 1},
+		"batch":                 {inv: api.Invocation{Batch: true}, stops: 1},
 	} {
 		w := finishing(t)
 		f := w.z.fleet.fns["t/f"]
 		f.marks.FinishAbandoned = !c.unmarked
-		f.prepMs.add(c.startMs)
 		w.arrive(c.inv)
+		if c.web {
+			f.spec.Web = &api.Web{}
+		}
+		for i := range 20 { // a full zone changes nothing
+			w.toZone(&Event{Kind: EvArrive, Call: &api.Invocation{ID: fmt.Sprint("waits", i), Tenant: "t", Function: "deadline"}})
+		}
 		w.toZone(&Event{Kind: EvCancel, ID: "c", Left: !c.explicit})
+		if w.z.calls["c"] != nil {
+			w.fireAfter(50 * time.Second)
+		}
 		if w.stops != c.stops {
 			t.Errorf("%s: %d stops", name, w.stops)
 		}
 	}
 }
 
-func TestAbandonedCallStopsAfterItsGraceUnlessARetryJoins(t *testing.T) {
-	for _, joins := range []bool{false, true} {
-		w := finishing(t)
-		w.arrive(api.Invocation{Affinity: "k"})
-		w.toZone(&Event{Kind: EvCancel, ID: "c", Left: true})
-		w.fireAfter(unknownLoad / 2)
-		if joins {
-			w.toZone(&Event{Kind: EvJoin, ID: "c"})
-		}
-		w.fireAfter(unknownLoad / 2)
-		if (w.stops == 0) != joins {
-			t.Errorf("a retry joins %v: %d stops", joins, w.stops)
-		}
+func TestAbandonedCallStopsAtItsRunTimeout(t *testing.T) {
+	w := finishing(t)
+	w.arrive(api.Invocation{Keyed: orderKey})
+	w.toZone(&Event{Kind: EvCancel, ID: "c", Left: true})
+	w.fireAfter(time.Minute + w.z.cfg.DispatchGrace)
+	if w.stops != 1 || w.z.calls["c"] != nil {
+		t.Errorf("%d stops, responses %q", w.stops, w.codes)
+	}
+}
+
+func TestAsynchronousCallGetsItsResultAfterItsDeadline(t *testing.T) {
+	w := finishing(t)
+	w.arrive(api.Invocation{Async: true, BudgetMs: 1000})
+	w.after(time.Second)
+	w.toNode("n0", nodeagent.Event{Kind: nodeagent.EvDeadline, ID: "c", Gen: 1})
+	w.fireAfter(time.Second)
+	w.end("c")
+	if !slices.Equal(w.codes, []api.Code{api.CodeOK}) || w.stops > 0 {
+		t.Errorf("responses %q, %d stops", w.codes, w.stops)
 	}
 }
 
@@ -97,19 +113,67 @@ func TestAbandonedCallDoesNotBeginToExecute(t *testing.T) {
 	}
 }
 
-func TestFullZoneStopsALongAbandonedCall(t *testing.T) {
-	for runMs, stops := range map[uint32]int{100: 0, 9000: 1} {
-		w := finishing(t)
-		w.z.fleet.fns["t/f"].prepMs.add(2000)
-		w.arrive(api.Invocation{Sketch: &api.Sketch{Route: runMs}})
-		for i := range 4 {
-			w.begin(fmt.Sprint("waits", i), "")
+func TestWhichHungCallsAreReclaimed(t *testing.T) {
+	for name, c := range map[string]struct {
+		keyed           *api.Keyed
+		hung, waiting   int
+		limit, reclaims bool
+	}{
+		"others wait":           {hung: 2, waiting: 1, reclaims: true},
+		"a limit holds others":  {hung: 2, waiting: 1, limit: true, reclaims: true},
+		"nobody waits":          {hung: 2},
+		"it has a key":          {hung: 2, waiting: 1, keyed: orderKey},
+		"one call is just long": {hung: 1, waiting: 1},
+	} {
+		sandboxes := c.hung
+		if c.limit {
+			sandboxes = 8
+		}
+		w := newWired(t, 1, sandboxes, func(f *api.Function) { f.Timeout, f.DelayOff = time.Minute, true })
+		w.call("")
+		if c.limit {
+			specs := []api.Function{*w.z.fleet.fns["t/f"].spec}
+			w.toZone(&Event{Kind: EvFunctions, Functions: specs, MaxRunning: map[string]int{"t/f": c.hung}})
+			w.after(w.z.cfg.NodeTimeout) // a new leader cannot count the running calls yet
+			w.toNode("n0", nodeagent.Event{Kind: nodeagent.EvTick})
+		}
+		w.z.fleet.fns["t/f"].marks.FinishAbandoned = true
+		w.z.fleet.fns["t/f"].newVersion = false // these starts take no time, and are not measured
+		w.arrive(api.Invocation{Keyed: c.keyed})
+		for i := range c.hung - 1 + c.waiting {
+			w.begin(fmt.Sprint("other", i), "")
 		}
 		w.toZone(&Event{Kind: EvCancel, ID: "c", Left: true})
-		if w.stops != stops {
-			t.Errorf("a run of %d ms: %d stops", runMs, w.stops)
+		w.after(2 * time.Second)
+		w.z.fleet.findStuck(w.now)
+		w.fireAfter(TickInterval)
+		if (w.stops > 0) != c.reclaims {
+			t.Errorf("%s: %d stops", name, w.stops)
 		}
 	}
+}
+
+func TestHungAttemptIsJudgedOnceAndEarly(t *testing.T) {
+	w := finishing(t)
+	w.call("")
+	w.arrive(api.Invocation{Keyed: orderKey})
+	f := w.z.fleet.fns["t/f"]
+	want := func(when string, failures int) {
+		t.Helper()
+		givenUp := w.view().Runs("t/f").Runs[0].GivenUp
+		if f.sick.inRow != failures || givenUp != uint64(failures) {
+			t.Errorf("%s: %d failures on the node, and %d calls given up; want %d", when, f.sick.inRow, givenUp, failures)
+		}
+	}
+	w.toZone(&Event{Kind: EvCancel, ID: "c", Left: true})
+	w.fireAfter(minHang / 2)
+	want("before it seems hung", 0)
+	w.fireAfter(minHang)
+	want("when it seems hung", 1)
+	w.toZone(&Event{Kind: EvJoin, ID: "c"})
+	w.toZone(&Event{Kind: EvCancel, ID: "c", Left: true})
+	w.fireAfter(time.Minute + w.z.cfg.DispatchGrace)
+	want("after a retry and its timeout", 1)
 }
 
 func TestVersionCountsWhatCallersSaw(t *testing.T) {
@@ -125,54 +189,75 @@ func TestVersionCountsWhatCallersSaw(t *testing.T) {
 	}
 }
 
-// retry makes an attempt with an idempotency key, whose caller disconnects after 5 s.
-func (w *wired) retry(runMs uint32) {
-	w.t.Helper()
-	if w.z.calls["c"] == nil {
-		w.arrive(api.Invocation{Keyed: &api.Keyed{Key: "k"}, Sketch: &api.Sketch{Route: runMs}})
-	} else {
-		w.toZone(&Event{Kind: EvJoin, ID: "c"})
+// forwardKeyed forwards the call c, which has an idempotency key.
+func forwardKeyed(t *testing.T, budgetMs int64) (neighbors, Action) {
+	t.Helper()
+	w := newNeighbors(t)
+	w.refresh()
+	w.invoke("c", "f", func(inv *api.Invocation) {
+		inv.PayBytes, inv.Sketch = 600, &api.Sketch{}
+		inv.IdemKey, inv.Keyed, inv.BudgetMs = "order", orderKey, budgetMs
+	})
+	forward := find(w.acts, ActForward, "c")
+	if forward == nil || !forward.Call.Awaited {
+		t.Fatalf("the call was not forwarded, or its result is not awaited: %v", w.acts)
 	}
-	w.fireAfter(5 * time.Second)
-	if w.z.calls["c"] == nil {
-		w.t.Fatal("the call has stopped while its caller waited")
-	}
-	w.toZone(&Event{Kind: EvCancel, ID: "c", Left: true})
-	if w.z.calls["c"] == nil {
-		w.end("c")
-		w.toNode("n0", nodeagent.Event{Kind: nodeagent.EvAck, IDs: []string{"c"}, Epoch: w.z.Epoch()})
+	return w, *forward
+}
+
+func TestForwardedCallWithAKeyOutlivesItsCaller(t *testing.T) {
+	for name, budgetMs := range map[string]int64{"disconnect": 0, "deadline": 5000} {
+		w, forward := forwardKeyed(t, budgetMs)
+		if budgetMs == 0 {
+			w.step(&Event{Kind: EvCancel, ID: "c", Left: true})
+		} else {
+			w.now = forward.At
+			w.step(&Event{Kind: EvWake, ID: "c", Gen: forward.Gen})
+		}
+		hasDeadline := find(w.acts, ActDeadline, "c") != nil
+		if find(w.acts, ActLeaveForward, "c") == nil || w.z.calls["c"] == nil || hasDeadline != (budgetMs > 0) {
+			t.Fatalf("%s: %v", name, w.acts)
+		}
+		w.step(&Event{Kind: EvJoin, ID: "c"})
+		w.step(&Event{Kind: EvForwardDone, ID: "c", Response: &wire.Response{ID: "c", Result: []byte("paid")}})
+		if a := find(w.acts, ActRespond, "c"); a == nil || string(a.Response.Result) != "paid" {
+			t.Errorf("%s: the retry gets %v", name, w.acts)
+		}
 	}
 }
 
-func TestRetriesRestartAHungCallOnce(t *testing.T) {
-	for runMs, want := range map[uint32][]int{10: {0, 1, 1, 1, 1, 1}, 20_000: {0, 0, 0, 0, 0, 0}} {
-		w := finishing(t)
-		w.z.fleet.fns["t/f"].prepMs.add(1000)
-		var stops []int
-		for range want {
-			w.retry(runMs)
-			stops = append(stops, w.stops)
+func TestForwardedCallThatHasNotBegunStaysStopped(t *testing.T) {
+	for name, c := range map[string]struct {
+		there    wire.Response
+		joins    bool
+		want     api.Code
+		rejected bool
+	}{
+		"dropped":             {there: wire.Response{Code: api.CodeCanceled}, want: api.CodeCanceled},
+		"rejected":            {there: wire.Response{Code: api.CodeOverloaded, Rejected: true}, want: api.CodeCanceled},
+		"dropped, and joined": {wire.Response{Code: api.CodeCanceled}, true, api.CodeUnavailable, true},
+	} {
+		w, _ := forwardKeyed(t, 0)
+		w.step(&Event{Kind: EvCancel, ID: "c", Left: true})
+		if c.joins {
+			w.step(&Event{Kind: EvJoin, ID: "c"})
 		}
-		w.end("c")
-		if !slices.Equal(stops, want) || w.codes[len(w.codes)-1] != api.CodeOK {
-			t.Errorf("predicted at %d ms: stops %v, responses %q", runMs, stops, w.codes)
+		w.step(&Event{Kind: EvForwardDone, ID: "c", Response: &c.there})
+		if a := find(w.acts, ActRespond, "c"); a == nil || a.Response.Code != c.want || a.Response.Rejected != c.rejected {
+			t.Errorf("%s: %v", name, w.acts)
 		}
 	}
 }
 
-func TestServerErrorAfterTheDeadlineIsATimeout(t *testing.T) {
-	for _, c := range []struct {
-		took   time.Duration
-		status int
-		want   api.Code
-	}{{time.Second, 504, api.CodeDeadline}, {time.Second, 200, api.CodeOK}, {time.Second / 2, 504, api.CodeOK}} {
-		w := finishing(t)
-		w.arrive(api.Invocation{Affinity: "k", BudgetMs: 1000})
-		w.after(c.took)
-		result := fmt.Appendf(nil, `{"statusCode": %d}`, c.status)
-		w.toNode("n0", nodeagent.Event{Kind: nodeagent.EvExecuted, ID: "c", Sandbox: 1, Result: result})
-		if !slices.Equal(w.codes, []api.Code{c.want}) {
-			t.Errorf("%+v: responses %q", c, w.codes)
-		}
+func TestZoneIsJudgedWhileAForwardedCallHangs(t *testing.T) {
+	w, _ := forwardKeyed(t, 0)
+	c := w.z.calls["c"]
+	w.step(&Event{Kind: EvCancel, ID: "c", Left: true})
+	for range 3 {
+		w.after(3 * time.Second)
+		w.step(&Event{Kind: EvWake, ID: "c", Gen: c.gen})
+	}
+	if _, health := c.healthThere(w.now, 0); health.failures != 1 || w.z.calls["c"] == nil {
+		t.Errorf("the zone has %d failures, and the call is %v", health.failures, w.z.calls["c"])
 	}
 }

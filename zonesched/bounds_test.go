@@ -62,7 +62,7 @@ func (b *crowdBed) event(ev *Event) {
 			b.wakes = append(b.wakes, a)
 		case ActForward:
 			b.away = append(b.away, a)
-			b.wakes = append(b.wakes, Action{Kind: ActWake, ID: a.ID, Gen: a.Gen, At: b.now.Add(time.Minute)})
+			b.wakes = append(b.wakes, Action{Kind: ActWake, ID: a.ID, Gen: a.Gen, At: a.At})
 		case ActCopy:
 			b.brings = append(b.brings, a.ID)
 		case ActRespond:
@@ -112,7 +112,7 @@ func (b *crowdBed) happen(i int) {
 			}},
 		}
 		if any(3, "retryable") > 0 {
-			inv.IdemKey = "k"
+			inv.IdemKey, inv.Keyed = "k", &api.Keyed{Key: inv.ID}
 		}
 		b.open[inv.ID] = true
 		full := float64(b.view().Waiting()) >= (classLimit[classLatency]+quietExtra)*float64(b.z.cfg.MaxWaiting)
@@ -229,6 +229,9 @@ func TestNothingIsLeftWhenAllIsOver(t *testing.T) {
 		for range 30 { // each call times out, or is lost with its node
 			for len(b.brings) > 0 {
 				b.inputsCopied(nil)
+			}
+			for _, a := range b.away {
+				b.event(&Event{Kind: EvForwardDone, ID: a.ID, Response: &wire.Response{ID: a.ID, Code: api.CodeDeadline}})
 			}
 			b.later(time.Minute)
 			b.event(&Event{Kind: EvTick})

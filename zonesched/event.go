@@ -212,7 +212,7 @@ const (
 	// ActSample: append Sample to the zone's sample stream.
 	ActSample
 	// ActForward: send Call to zone To under the grant GrantID. Its result comes back as EvForwardDone. Resumed: zone To
-	// has the call already, from an earlier leader.
+	// has the call already, from an earlier leader. Unless At is zero, this is also an ActWake.
 	ActForward
 	// ActGrant: send Grant to zone To.
 	ActGrant
@@ -243,13 +243,16 @@ const (
 	// ActAskSandboxes: ask Node, which is at Epoch, for a heartbeat that lists all its sandboxes.
 	ActAskSandboxes
 	// ActDeadline: give Response to the first caller of ID, whose deadline has passed. The call continues until its
-	// ActRespond. This happens only with api.Controls.FinishAbandoned.
+	// ActRespond.
 	ActDeadline
+	// ActLeaveForward: tell zone To that the callers of the forwarded call ID have left. EvForwardDone still follows.
+	ActLeaveForward
 )
 
 var actionNames = [...]string{"run", "wake", "answer", "cancel_run", "cancel_forward", "ack", "sample", "forward",
 	"grant", "hello", "node_lost", "fenced", "retire", "rename",
-	"ask_held", "ask_objects", "bring", "ping", "download", "permit", "ask_sandboxes", "deadline"}
+	"ask_held", "ask_objects", "bring", "ping", "download", "permit", "ask_sandboxes", "deadline",
+	"leave_forward"}
 
 // Action is one output of Step.
 type Action struct {
@@ -293,7 +296,7 @@ func (a *Action) String() string {
 			return fmt.Sprintf("%s %s on %s start %.3fms new=%v", name, s.Echo.Function, s.Echo.Node, s.StartMs, s.NewVersion)
 		}
 		return fmt.Sprintf("%s %s on %s %.3fms", name, a.Sample.Echo.Function, a.Sample.Echo.Node, a.Sample.ExecMs())
-	case ActCancelForward, ActRename, ActAskHeld, ActPing:
+	case ActCancelForward, ActLeaveForward, ActRename, ActAskHeld, ActPing:
 		return fmt.Sprintf("%s %s to %s", name, a.ID, a.To)
 	case ActForward:
 		return fmt.Sprintf("%s %s to %s grant=%d", name, a.ID, a.To, a.GrantID)

@@ -287,7 +287,7 @@ func (z *Zone) endedBefore(now time.Time, c *call, n *node, m *wire.Completion, 
 		z.term.Inherit(now, m.ID, m.Keyed.KeyOf(), before)
 		return out
 	}
-	return z.respondWith(now, c, n, m, 0, c.withdraw(out))
+	return z.respondWith(now, c, n, m, 0, c.withdraw(false, out))
 }
 
 // previous is what a new leader must know of a node's calls, apart from its occupied slots.

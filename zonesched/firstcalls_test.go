@@ -85,50 +85,6 @@ func TestAVersionInheritsItsLoadUntilItIsMeasured(t *testing.T) {
 	}
 }
 
-func TestAStoppedFirstCallGivesTheNextOneGrace(t *testing.T) {
-	fast, _ := taught(t, 10*time.Millisecond, nil)
-	explained, f := taught(t, 6*time.Second, nil)
-	for _, runMs := range append([]float64{6000}, slices.Repeat([]float64{10}, 100)...) {
-		f.firstCalls.add(wire.TurnLater, runMs)
-	}
-	for name, c := range map[string]struct {
-		w      *wired
-		marked bool
-		stops  int
-	}{
-		"unknown load":        {newWired(t, 1, 1, nil), true, 1},
-		"older function":      {newWired(t, 1, 1, nil), false, 3},
-		"one slow later call": {explained, true, 2},
-		"fast first calls":    {fast, true, 3},
-	} {
-		w := c.w
-		w.z.fleet.fns["t/f"].marks.FinishAbandoned = c.marked
-		for i := 0; i < 3 && w.stops == i; i++ {
-			id := fmt.Sprint("impatient", i)
-			w.begin(id, "")
-			w.toZone(&Event{Kind: EvCancel, ID: id, Left: true})
-			w.endAfter(id, time.Second, api.OutcomeCanceled)
-		}
-		if w.stops != c.stops {
-			t.Errorf("%s: %d stops, want %d", name, w.stops, c.stops)
-		}
-	}
-}
-
-func TestLongFirstCallsGetGraceOnlyFromTheThirdOn(t *testing.T) {
-	w := finishing(t)
-	for i, wantStops := range []int{1, 2, 2} {
-		id := fmt.Sprint("long", i)
-		w.begin(id, "")
-		w.after(unknownLoad)
-		w.toZone(&Event{Kind: EvCancel, ID: id, Left: true})
-		if w.stops != wantStops {
-			t.Fatalf("%d stops after %s", w.stops, id)
-		}
-		w.endAfter(id, time.Millisecond, api.OutcomeCanceled)
-	}
-}
-
 func TestCallsAvoidAnUnusedSandboxOnlyIfFirstCallsAreSlow(t *testing.T) {
 	for first, isSlow := range map[time.Duration]bool{6 * time.Second: true, 10 * time.Millisecond: false} {
 		w, f := taught(t, first, nil)

@@ -87,7 +87,7 @@ func (z *zoneRuns) count(now time.Time, f *function, version uint64, inv *api.In
 // countGivenUp counts a running call if its caller has left. A version that hangs shows no other symptom.
 // Only the node knows how long the call has executed, so one that is being stopped counts at its completion.
 func (c *call) countGivenUp(now time.Time, a *wire.Response) {
-	if c.asSeen(a).Code != api.CodeCanceled || c.inv.Async || c.inv.Batch || c.run.node == nil {
+	if c.asSeen(a).Code != api.CodeCanceled || c.inv.Async || c.inv.Batch || c.run.node == nil || c.left.counted {
 		return
 	}
 	if a.Timing.RunMs > 0 {
@@ -113,10 +113,11 @@ func (r *running) countStopped(now time.Time, m *wire.Completion) {
 // long. Every version begins cold, while its baseline is warm.
 func (c *call) countIfSlow(now time.Time, runMs float64) {
 	waitedMs := max(ms(now.Sub(c.arrived))-runMs, 0)
-	// Stopping a hung handler destroys its sandbox, so all calls of such a version are cold.
+	// A hung handler's sandbox takes no further call, so all calls of such a version are cold.
 	neverCompletes := c.fn.sick.successes == 0 && !c.fn.h.hasServers() && runMs > max(c.takesMs(), ms(minHang))
 	if runMs > waitedMs || runMs > slowRunFactor*c.takesMs() || neverCompletes {
 		c.fn.runs.of(c.version).GivenUp++
+		c.left.counted = true
 	}
 }
 

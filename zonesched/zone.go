@@ -16,7 +16,6 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/baseline"
 	"github.com/rubato-faas/rubato/zonesched/breaker"
 	"github.com/rubato-faas/rubato/zonesched/internal/proof"
-	"github.com/rubato-faas/rubato/zonesched/internal/recent"
 	"github.com/rubato-faas/rubato/zonesched/record"
 	"github.com/rubato-faas/rubato/zonesched/reuse"
 	"github.com/rubato-faas/rubato/zonesched/term"
@@ -93,7 +92,6 @@ func New(cfg Config) (*Zone, error) {
 	z.queue = queue{
 		cfg: &z.cfg, totals: &z.fleet.totals, policies: &z.policies, tenants: tenants{byName: map[string]*usage{}},
 		servedMs: ewma{w: 0.1}, accounts: z.fleet.accounts,
-		hungKeys: recent.New[string, struct{}](maxWait+api.MaxTimeout, maxHungKeysBytes),
 	}
 	z.trials = trials{policies: &z.policies, queue: &z.queue}
 	z.pricer = newPricer(&z.fleet, &z.queue, &z.policies)

@@ -317,6 +317,29 @@ func TestTimeouts(t *testing.T) {
 	}
 }
 
+// A handler that honors its caller's deadline would abort, and the retry with the key would run it again.
+func TestCallThatMayFinishKeepsItsTimeUnderTheNextLeader(t *testing.T) {
+	for told, keyed := range map[time.Duration]*api.Keyed{time.Second: nil, 10 * time.Second: {Key: "k"}} {
+		b := newBed(t, nil)
+		b.run("i1", "f", func(m *wire.Run) { m.ExtraMs, m.Call.Keyed = 9000, keyed })
+		accepted, gen := b.now, b.want(ActDeadline).Gen
+		b.up("f")
+		if got := b.want(ActExec).At.Sub(accepted); got != told {
+			t.Errorf("with the key %v, the function is told %v, want %v", keyed, got, told)
+		}
+		b.run("i1", "f", func(m *wire.Run) { m.Epoch.Revision++ }) // a retry without a deadline resumes it
+		b.now = accepted.Add(time.Second)
+		b.step(Event{Kind: EvDeadline, ID: "i1", Gen: gen})
+		timer := *b.want(ActDeadline)
+		if got := timer.At.Sub(accepted); got != 10*time.Second {
+			t.Errorf("the call is stopped after %v", got)
+		}
+		b.now = timer.At
+		b.step(Event{Kind: EvDeadline, ID: "i1", Gen: timer.Gen})
+		b.want(ActStop)
+	}
+}
+
 func TestFlushEmptiesWhatIsIdle(t *testing.T) {
 	b := newBed(t, nil)
 	b.run("i1", "f")

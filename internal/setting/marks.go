@@ -12,8 +12,7 @@ import (
 // /v1/functions/{name}/KEY, an audit record, and its place in backups.
 var Marks = []*Setting{EagerForwarding, {
 	Key: "finish-abandoned", Field: "FinishAbandoned", Log: 9, Label: "Finishing of abandoned calls",
-	Help: "let a handler's call continue after its caller gives up, for as long as its sandbox would take to replace" +
-		markDefault,
+	Help: "let a handler run to its end if its caller gives up; a call with an idempotency key always does" + markDefault,
 }, {
 	Key: "forward-first-calls", Field: "ForwardFirstCalls", Log: 9, Label: "Forwarding of first calls from edge zones",
 	Help: "with --eager-forwarding, let even a site's first call go to a faster zone, if it has worked there for " +

@@ -86,11 +86,6 @@ func (f *Function) hangUpAfter(q request) time.Duration {
 	return f.HangUp
 }
 
-// hasHangUps reports whether any of its callers disconnect.
-func (f *Function) hasHangUps() bool {
-	return f.HangUp > 0 || slices.ContainsFunc(f.Routes, func(r Route) bool { return r.HangUp > 0 })
-}
-
 // request is the ground truth of one call. Its payload carries it to the simulated node, also in another zone.
 // Schedulers do not read payloads.
 type request struct {

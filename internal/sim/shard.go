@@ -108,7 +108,8 @@ func (s *shard) sendFunctions() {
 	for i := range s.specs {
 		id, f := s.specs[i].ID(), &s.cfg.Functions[i]
 		eager := !f.NoEagerForwarding
-		marks[id] = api.Controls{EagerForwarding: eager, ForwardFirstCalls: eager, FinishAbandoned: f.hasHangUps()}
+		isHandler := f.Spec.CallsPerSandbox() == 1 // the others stand for web servers
+		marks[id] = api.Controls{EagerForwarding: eager, ForwardFirstCalls: eager, FinishAbandoned: isHandler}
 		if f.MaxRunning > 0 {
 			limits[id] = f.MaxRunning
 		}
@@ -382,6 +383,22 @@ func (s *shard) step(ev *zonesched.Event) {
 	s.acts = acts
 }
 
+// setWake sets the timer of a call.
+func (s *shard) setWake(a *zonesched.Action) {
+	i := s.calls.find(a.ID)
+	if i < 0 {
+		return
+	}
+	c := &s.calls.slots[i]
+	if c.waking {
+		s.stale++
+	}
+	c.wake, c.waking = a.Gen, true
+	// A delayed call gets a wake-up.
+	c.safe = c.safe || c.due && s.core.Inspect().DelayedSafely(s.clock(), a.ID)
+	s.at(int64(a.At.Sub(start)), event{kind: evWake, ref: i, aux: uint64(c.serial), gen: a.Gen})
+}
+
 func (s *shard) zoneAction(a *zonesched.Action) {
 	switch a.Kind {
 	case zonesched.ActRun:
@@ -389,16 +406,7 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 		s.hash = fold(s.hash, uint64(n)<<8|uint64(a.Run.Echo.Kind))
 		s.toNode(n, evRun, a.Run)
 	case zonesched.ActWake:
-		if i := s.calls.find(a.ID); i >= 0 {
-			c := &s.calls.slots[i]
-			if c.waking {
-				s.stale++
-			}
-			c.wake, c.waking = a.Gen, true
-			// A delayed call gets a wake-up.
-			c.safe = c.safe || c.due && s.core.Inspect().DelayedSafely(s.clock(), a.ID)
-			s.at(int64(a.At.Sub(start)), event{kind: evWake, ref: i, aux: uint64(c.serial), gen: a.Gen})
-		}
+		s.setWake(a)
 	case zonesched.ActRespond:
 		s.respond(a.Response)
 	case zonesched.ActDeadline:
@@ -426,11 +434,15 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 		}
 	case zonesched.ActForward:
 		s.net.sendCall(s.w.zoneAt[a.To], &forward{inv: a.Call, home: s.index, grant: a.GrantID, epoch: a.Epoch})
+		if !a.At.IsZero() {
+			s.setWake(a)
+		}
 	case zonesched.ActCopy: // the data has crossed the link with its call
 		copied := &zonesched.Event{Kind: zonesched.EvCopied, ID: a.ID}
 		s.call(s.now, func() { s.step(copied) })
-	case zonesched.ActCancelForward:
-		to, cancel := s.w.shards[s.w.zoneAt[a.To]], &zonesched.Event{Kind: zonesched.EvCancel, ID: a.ID, Left: a.Left}
+	case zonesched.ActCancelForward, zonesched.ActLeaveForward:
+		left := a.Left || a.Kind == zonesched.ActLeaveForward
+		to, cancel := s.w.shards[s.w.zoneAt[a.To]], &zonesched.Event{Kind: zonesched.EvCancel, ID: a.ID, Left: left}
 		s.net.send(to.index, controlBytes, evDo, func() { to.step(cancel) })
 	case zonesched.ActPing:
 		s.net.send(s.w.zoneAt[a.To], controlBytes, evPing, &wire.Ping{From: s.zone, ID: a.ID})

@@ -1,6 +1,8 @@
 package callers
 
 import (
+	"strings"
+
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 )
@@ -15,12 +17,20 @@ func NodeToAck(a *wire.Response, zone string) (node string) {
 	return a.Timing.Node
 }
 
+// idKeyPrefix begins the keys of KeyedByID. No header can have it.
+const idKeyPrefix = "id\n"
+
+// HasOwnKey reports whether a call has an idempotency key from its caller.
+func HasOwnKey(inv *api.Invocation) bool {
+	return inv.Keyed != nil && !strings.HasPrefix(inv.IdemKey, idKeyPrefix)
+}
+
 // KeyedByID returns a copy of an asynchronous call with its ID as an idempotency key, for forwarding. The other zone's
 // node forgets a result before the record is written here. With a key, the schedulers of both zones keep it, so the
 // call does not run again if this leader fails.
 func KeyedByID(inv *api.Invocation) *api.Invocation {
 	keyed := *inv
-	keyed.IdemKey = "id\n" + inv.ID // no header can have this value
+	keyed.IdemKey = idKeyPrefix + inv.ID
 	keyed.Keyed = api.NewKeyed(&api.Invocation{Tenant: inv.Tenant, Function: inv.Function, IdemKey: keyed.IdemKey})
 	return &keyed
 }

@@ -132,6 +132,9 @@ func (c *Delivery) resend(now time.Time, ev *Event, out []Action) []Action {
 // advance acts on the time and the current leader.
 func (c *Delivery) advance(now time.Time, ev *Event, out []Action) []Action {
 	budget := time.Duration(c.call.BudgetMs) * time.Millisecond
+	if c.call.Awaited && c.resumed { // it may still run
+		budget = 0
+	}
 	c.wake = time.Time{}
 	switch {
 	case c.sent && c.leader.Mine: // this scheduler's own loop responds, also when it steps down
@@ -205,7 +208,7 @@ func (c *Delivery) send(now time.Time, ev *Event, out []Action) []Action {
 		return append(out, send)
 	}
 	most := 2 * api.MaxTimeout // the longest wait and the longest run
-	if call.BudgetMs > 0 {
+	if call.BudgetMs > 0 && !call.Awaited {
 		most = time.Duration(call.BudgetMs) * time.Millisecond
 	}
 	c.until = now.Add(most + c.cfg.Grace)

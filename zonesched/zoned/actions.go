@@ -63,6 +63,11 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 		s.conn.Send(wire.SubjectPings(a.To), &wire.Ping{From: zone, ID: a.ID})
 	case zonesched.ActForward:
 		s.sessions.Forwarder.Forward(a, epoch)
+		if !a.At.IsZero() {
+			s.timers.Set(a.ID, a.Gen, a.At)
+		}
+	case zonesched.ActLeaveForward:
+		s.sessions.Forwarder.ReportLeft(a.To, a.ID)
 	case zonesched.ActCancelForward:
 		if a.Left {
 			s.sessions.Forwarder.Leave(a.ID)

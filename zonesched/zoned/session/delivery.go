@@ -107,7 +107,7 @@ func (c *deliverer) deliver(ctx context.Context, to *target, inv *api.Invocation
 				if leader.Mine {
 					c.local.post(callers.Event{Kind: callers.EvLeave, ID: inv.ID})
 				} else {
-					left := !to.Forwarded || errors.Is(context.Cause(ctx), errLeft)
+					left := !errors.Is(context.Cause(ctx), errCanceled)
 					c.Conn.Send(to.cancel, &wire.Cancel{ID: inv.ID, Left: left})
 				}
 			case delivery.ActWake:

@@ -61,10 +61,13 @@ func (f *Forwarder) Forward(a *zonesched.Action, epoch api.Epoch) {
 	})
 }
 
+// errCanceled is the cause with which Cancel cancels a delivery.
+var errCanceled = errors.New("the call was canceled")
+
 // Cancel cancels a forwarded call.
 func (f *Forwarder) Cancel(id string) {
 	if cancel := f.inFlight[id]; cancel != nil {
-		cancel(context.Canceled)
+		cancel(errCanceled)
 	}
 }
 
@@ -76,6 +79,11 @@ func (f *Forwarder) Leave(id string) {
 	if cancel := f.inFlight[id]; cancel != nil {
 		cancel(errLeft)
 	}
+}
+
+// ReportLeft tells a zone that the caller of a forwarded call has left, and keeps waiting for the response.
+func (f *Forwarder) ReportLeft(zone, id string) {
+	f.env.Send(wire.SubjectForwardCancel(zone), &wire.Cancel{ID: id, Left: true})
 }
 
 // Abandon stops waiting for all forwarded calls. They continue, and the next leader resumes them.
