@@ -15,7 +15,7 @@ var (
 	ErrNotFound = errors.New("not found")
 	// ErrExists: what a request would create already exists.
 	ErrExists = errors.New("exists already")
-	// ErrMismatch: the idempotency key was used before, with another payload or other inputs.
+	// ErrMismatch: the idempotency key was used before, with another payload, other inputs or another JWT.
 	ErrMismatch = errors.New("mismatch")
 	// ErrPrecondition: the function or resource has changed since the caller read it. See Precondition.
 	ErrPrecondition = errors.New("precondition failed")

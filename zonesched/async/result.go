@@ -40,7 +40,7 @@ func lost(a *wire.Response) bool {
 // succeed after a rejection: a node that is large enough may come back, for example.
 func Requeues(a *wire.Response) bool {
 	return a.Moved || a.Limited || lost(a) || a.Rejected && a.RetryMs > 0 ||
-		a.Code == api.CodeExists || a.Code == api.CodeOverloaded || a.Code == api.CodeUnavailable
+		a.Rejected && a.Code == api.CodeExists || a.Code == api.CodeOverloaded || a.Code == api.CodeUnavailable
 }
 
 // responded decides what becomes of a call after the zone's response.

@@ -30,6 +30,7 @@ type Callers struct {
 	byKey   map[string]string                // idempotency key (api.Keyed.Key) -> id of the call in progress
 	joined  map[string]string                // id of a caller that joined a call -> id of that call
 	results *recent.Cache[string, wire.Kept] // by idempotency key
+	keys    *recent.Cache[string, usedKey]   // of these results, and of those that were evicted
 }
 
 // call is a call in progress, with everybody who waits for it.
@@ -55,6 +56,7 @@ func New() *Callers {
 	return &Callers{
 		calls: map[string]*call{}, byKey: map[string]string{}, joined: map[string]string{},
 		results: recent.New[string, wire.Kept](cacheTTL, maxCacheBytes),
+		keys:    recent.New[string, usedKey](cacheTTL, maxKeyBytes),
 	}
 }
 
@@ -128,6 +130,7 @@ func (c *Callers) Step(now time.Time, ev *Event, out []Action) []Action {
 		c.cache(now, ev.Keyed, ev.Response)
 	case EvPurge:
 		c.results.Purge(ev.ID)
+		c.keys.Purge(ev.ID)
 	case EvStop:
 		for _, id := range slices.Sorted(maps.Keys(c.calls)) {
 			out = c.complete(now, id, &wire.Response{ID: id, Code: api.CodeUnavailable, RetryMs: 100,
@@ -206,11 +209,14 @@ func (c *Callers) arrive(now time.Time, ar *Arrival, out []Action) []Action {
 func (c *Callers) earlier(now time.Time, inv *api.Invocation) (*wire.Response, *call) {
 	k := inv.Keyed
 	before, cached := c.results.Get(now, k.Key)
+	_, isUsed := c.keys.Get(now, k.Key)
 	p := c.calls[c.byKey[k.Key]]
 	switch {
+	case isUsed && !cached:
+		return resultEvicted(inv.ID), nil
 	case cached && !before.Call.Same(k) || !cached && p != nil && !p.keyed.Same(k):
 		return Rejection(inv.ID, api.CodeMismatch,
-			"the idempotency key was used with another payload or other inputs: a new call needs a new key", 0), nil
+			"an earlier call has used this idempotency key with another payload, other inputs or another JWT", 0), nil
 	case cached:
 		return before.Response, nil
 	case p != nil && len(p.waiters) >= maxJoined:
@@ -323,6 +329,3 @@ func (c *Callers) remember(now time.Time, call *api.Keyed, from string, a *wire.
 	c.cache(now, call, a)
 	return append(out, Action{Kind: ActReplicate, Keyed: call, Response: a, To: from})
 }
-
-// Remembered returns what another scheduler of the zone needs to know after it has started, oldest first.
-func (c *Callers) Remembered() []wire.Kept { return slices.Collect(c.results.Values) }

@@ -178,7 +178,7 @@ func TestKeysOutliveTheLeader(t *testing.T) {
 			t.Fatalf("%+v", a)
 		}
 		polltest.Until(t, "the standby has heard of it", func() (heard bool) {
-			b.must(follow.sched.Wait(b.ctx, func() { heard = len(follow.Sessions.Callers.Core.Remembered()) == 1 }))
+			b.must(follow.sched.Wait(b.ctx, func() { heard = len(follow.Sessions.Callers.Core.Remembered(time.Now())) == 1 }))
 			return heard
 		})
 		w.holdAll()
@@ -223,7 +223,7 @@ func TestLateStandbyLearnsKeptAnswers(t *testing.T) {
 		}
 		late := b.scheduler("b", nil)
 		polltest.Until(t, "it has heard of the answer", func() (heard bool) {
-			b.must(late.sched.Wait(b.ctx, func() { heard = len(late.Sessions.Callers.Core.Remembered()) == 1 }))
+			b.must(late.sched.Wait(b.ctx, func() { heard = len(late.Sessions.Callers.Core.Remembered(time.Now())) == 1 }))
 			return heard
 		})
 		lead.Kill()

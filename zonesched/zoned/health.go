@@ -76,9 +76,16 @@ func (s *scheduler) problems() zoneview.Problems {
 	all.Add("", s.catalogRemarks()...)
 	if r := s.sessions.Callers.Core.Retention(time.Now()); r.Age < minRetention {
 		all.Add("", wire.Remark{
-			Problem: fmt.Sprintf("its cache for idempotency keys is full, so retries of tenant %s run again after %v",
+			Problem: fmt.Sprintf("its cache of results is full, so retries of tenant %s get 409 after %v",
 				r.Tenant, r.Age.Round(time.Second)),
 			Fix: "Return smaller results, use keys only where needed, or spread the calls over more zones.",
+		})
+	}
+	if r := s.sessions.Callers.Core.KeyRetention(time.Now()); r.Tenant != "" {
+		all.Add("", wire.Remark{
+			Problem: fmt.Sprintf("it has too many idempotency keys, so retries of tenant %s run again after %v",
+				r.Tenant, r.Age.Round(time.Second)),
+			Fix: "Use keys only where needed, or spread the calls over more zones.",
 		})
 	}
 	if s.health.skew == nil {

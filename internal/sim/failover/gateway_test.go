@@ -266,5 +266,5 @@ func (s *scheduler) remembers(c *api.Invocation) bool {
 	if c.Keyed == nil {
 		return c.Forwarded == ""
 	}
-	return slices.ContainsFunc(s.callers.Remembered(), func(r wire.Kept) bool { return r.Call.Key == c.Keyed.Key })
+	return slices.ContainsFunc(s.callers.Remembered(s.now), func(r wire.Kept) bool { return r.Call.Key == c.Keyed.Key })
 }

@@ -30,7 +30,7 @@ const (
 
 // ResendResults begins to send all kept results to the standbys, and returns their number.
 func (c *Callers) ResendResults() int {
-	all, subject := c.Core.Remembered(), wire.SubjectLeader(c.env.Zone, "kept")
+	all, subject := c.Core.Remembered(time.Now()), wire.SubjectLeader(c.env.Zone, "kept")
 	c.env.Tasks.Go(func() {
 		for batch := range slices.Chunk(all, resendBatch) {
 			for i := range batch {
