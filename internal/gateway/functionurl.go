@@ -3,8 +3,6 @@ package gateway
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"net/http"
@@ -345,22 +343,4 @@ func (u *functionURLs) attachEvent(ctx context.Context, r *http.Request, c Calle
 		return err
 	}
 	return u.calls.setPayload(ctx, inv, event)
-}
-
-// identify scopes an idempotency key to its caller, and fingerprints the request: events are never equal, since they
-// hold the time. Callers who differ in an identifying header get different keys, so that nobody gets another caller's
-// result. Without such a header, the key is the same in all releases: during an upgrade, the attempts of one call can
-// reach gateways of two.
-func (v *urlRequest) identify(r *http.Request, inv *api.Invocation, body []byte) {
-	who := sha256.New()
-	writeCaller(who, r.Header, v.fn.HTTP)
-	if !v.bearer {
-		fmt.Fprintf(who, "%q", r.Header.Values("Authorization"))
-	}
-	fmt.Fprintf(who, "%q %s", r.Header.Values("Cookie"), inv.IdemKey)
-	inv.IdemKey = "http-" + hex.EncodeToString(who.Sum(nil))
-	what := sha256.New()
-	fmt.Fprintf(what, "%s %q %q %q ", r.Method, v.path, r.URL.RawQuery, r.Header.Get("Content-Type"))
-	what.Write(body)
-	inv.Same = hex.EncodeToString(what.Sum(nil))
 }
