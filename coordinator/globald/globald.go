@@ -10,7 +10,7 @@
 //   - sweeper deletes unused objects, and inspector finds lost ones;
 //   - limitRaiser raises the catalog's limits when they come near;
 //   - purger removes deleted tenants from the catalog;
-//   - peers queries the other replicas.
+//   - peers queries the other replicas, and handover transfers leadership if none replies.
 //
 // No call waits for it, and no message of a single call comes here. Run owns all goroutines and returns when they
 // have exited.
@@ -111,12 +111,12 @@ type Daemon struct {
 	inspector *inspector
 	purger    *purger
 	peers     *peers
+	handover  *handover
 
 	allStop atomic.Bool // see ExpectFullStop
 
 	// Owned by the loop.
-	offline int    // announcements in a row that were due while the bus was disconnected
-	resign  func() // ends the leader's subscriptions; nil if there are none
+	resign func() // ends the leader's subscriptions; nil if there are none
 }
 
 // New opens the log; Run starts the replica.
@@ -157,6 +157,7 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 		self: self, names: slices.Sorted(maps.Keys(cfg.Raft.Peers)), announcer: d.announcer, healthCheck: d.healthCheck,
 		diskFails: func() bool { return durable.DiskFails(cfg.Raft.Dir, healthCheckTimeout/2) },
 	}
+	d.handover = &handover{self: self, peers: d.peers, connected: d.connected}
 	d.catalog.quota.namesPerFunction = cfg.NamesPerFunction
 	deps.Raft.Log, deps.Raft.CheckReaders = deps.Log, d.peers.checkReaders
 	deps.Raft.LeaderChanged = func(_ string, mine bool) { self.post(func() { d.lead(mine) }) }
@@ -171,9 +172,15 @@ func New(cfg Config, deps Deps) (*Daemon, error) {
 func (d *Daemon) Run(ctx context.Context) error {
 	conn := d.self.conn
 	unsubscribe, err := conn.Subscribe(
-		messaging.On(conn, wire.SubjectDigest, d.planning.onDigest),
+		messaging.On(conn, wire.SubjectDigest, func(g *api.Digest) {
+			d.handover.hasDigest.Store(true)
+			d.planning.onDigest(g)
+		}),
 		messaging.Route{Pattern: wire.SubjectUpdate, Handler: d.planning.onUpdate},
-		messaging.OnRequest(conn, wire.SubjectAnnounce, d.peers.onRequest),
+		messaging.OnRequest(conn, wire.SubjectAnnounce, func(a *wire.Announce, replyTo string) {
+			d.handover.noteAnnouncement()
+			d.peers.onRequest(a, replyTo)
+		}),
 	)
 	if err != nil {
 		return errors.Join(fmt.Errorf("globald %w", err), d.close())
@@ -201,7 +208,7 @@ func (d *Daemon) loop(ctx context.Context) {
 			d.catalogChanged()
 		case <-tick.C:
 			d.announcer.announce()
-			d.handOver()
+			d.handover.probe()
 			d.stepAsideIfStalled()
 			d.sweeper.startIfDue()
 			d.inspector.startIfDue()
@@ -282,32 +289,13 @@ func (d *Daemon) healthCheck() *wire.HealthCheck {
 	return &c
 }
 
-// maxOffline is how many announcements a leader may miss before it transfers leadership.
-const maxOffline = 3
-
-// handOver transfers leadership if this replica has not reached the bus for a while. Raft does not need the bus,
-// but without it no zone receives this leader's messages.
-func (d *Daemon) handOver() {
-	if !d.self.leads || d.connected() {
-		d.offline = 0
-		return
-	}
-	if d.offline++; d.offline < maxOffline {
-		return
-	}
-	d.offline = 0
-	d.self.spawn(requestTimeout, func(ctx context.Context) {
-		d.deps.Log.Warn("no connection to the bus: another replica should lead",
-			"replica", d.self.id, "err", d.self.raft.TransferLeadership(ctx))
-	})
-}
-
 // lead starts or stops serving the zones.
 func (d *Daemon) lead(mine bool) {
 	if mine == d.self.leads {
 		return
 	}
 	d.self.leads = mine
+	d.handover.contact = busContact{}
 	d.self.links.set(nil)
 	if d.resign != nil {
 		d.resign()
