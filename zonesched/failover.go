@@ -9,6 +9,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/callid"
+	"github.com/rubato-faas/rubato/zonesched/callers"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/term"
 )
@@ -20,7 +21,7 @@ import (
 func (z *Zone) lead(now time.Time, epoch api.Epoch, after bool, out []Action) []Action {
 	out = z.expire(now, out) // before the first calls: the sandboxes of a node that failed long ago still look free
 	z.term.Begin(now, epoch, after)
-	z.term.Forgot(int64(z.fleet.drained.At(now)))
+	z.term.ForgotUnlisted(z.fleet.drained.At(now), z.fleet.drainedAt)
 	z.records.impact = zoneview.FailoverImpact{}
 	z.expectedKeys = map[string]*node{}
 	for _, n := range z.fleet.nodes {
@@ -89,7 +90,7 @@ func (z *Zone) reported(now time.Time, n *node, hb *wire.Heartbeat, out []Action
 		z.term.Miss()
 	}
 	if justStarted := hb.WantsHello && hb.Calls == 0; !justStarted { // such a node sends no horizon yet, and needs none
-		z.term.Forgot(hb.Horizon)
+		z.term.Forgot(now, hb)
 	}
 	return z.reportReceived(now, &n.health.silent, out)
 }
@@ -97,6 +98,7 @@ func (z *Zone) reported(now time.Time, n *node, hb *wire.Heartbeat, out []Action
 // noteDraining keeps the horizon of a node that drains, also on a standby. That node may be gone before the next term,
 // and its last report may precede its last acknowledgements.
 func (fl *fleet) noteDraining(now time.Time, hb *wire.Heartbeat) {
+	fl.drainedAt = now
 	fl.drained.Add(now, callid.Horizon(hb.Horizon))
 	for _, id := range hb.Known() {
 		fl.drained.Add(now, callid.HorizonOf(id))
@@ -165,8 +167,8 @@ func (z *Zone) unpark(now time.Time, c *call, out []Action) []Action {
 	if !ok {
 		return out
 	}
-	if z.inDoubt(now, c) {
-		return z.failInDoubt(now, c, out)
+	if a := z.lostResult(now, c); a != nil {
+		return z.respond(now, c, a, out)
 	}
 	out = z.joinInherited(now, c, out)
 	z.queue.join(now, c)
@@ -206,19 +208,25 @@ func (z *Zone) inDoubt(now time.Time, c *call) bool {
 	if z.term.Knows(c.inv.ID) {
 		return false
 	}
-	return !z.term.Complete(now) || c.mayHaveEnded(now, &z.term) || z.peers.mayBeElsewhere(now, c)
-}
-
-// mayHaveEnded reports whether the call's gateway may have missed an earlier leader's response, and the witnesses may
-// have forgotten the call since.
-func (c *call) mayHaveEnded(now time.Time, t *term.Term) bool {
-	return c.inv.MayHaveEnded && term.MayHaveForgotten(t.Horizon(), c.inv.ID, now.Sub(c.arrived))
+	return !z.term.Complete(now) || z.term.MayHaveEnded(now, c.inv, c.arrived) || z.peers.mayBeElsewhere(now, c)
 }
 
 const inDoubtMessage = "the zone's leader failed while it had the call; the call may or may not have run"
 
-func (z *Zone) failInDoubt(now time.Time, c *call, out []Action) []Action {
-	return z.fail(now, c, api.CodeUnavailable, inDoubtMessage, out)
+func (c *call) inDoubtResponse() *wire.Response {
+	return &wire.Response{ID: c.inv.ID, Code: api.CodeUnavailable, Message: inDoubtMessage, RetryMs: 100}
+}
+
+// lostResult returns the response to a call that must not run, since it may have run for an earlier leader. It returns
+// nil for any other call. If a call with an idempotency key gets here, this scheduler has missed the copy of its result.
+func (z *Zone) lostResult(now time.Time, c *call) *wire.Response {
+	switch {
+	case z.inDoubt(now, c):
+		return c.inDoubtResponse()
+	case c.inv.Keyed != nil && !c.inv.Async && z.term.HasCompleted(c.inv.Keyed.Key):
+		return callers.ResultGone(c.inv.ID)
+	}
+	return nil
 }
 
 // resume lets a call continue where an earlier leader has sent it, or completes it if it has completed. It returns
@@ -229,7 +237,7 @@ func (z *Zone) resume(now time.Time, c *call, out []Action) ([]Action, bool) {
 		return out, false
 	}
 	n := z.fleet.byName[before.Node]
-	switch before.Next(n.asWitness(c.inv.ID), c.once(), c.mayHaveEnded(now, &z.term)) {
+	switch before.Next(n.asWitness(c.inv.ID), c.once(), z.term.MayHaveEnded(now, c.inv, c.arrived)) {
 	case term.AtNode:
 		return z.resumeOn(now, c, n, before.Attempt, out), true
 	case term.AtZone:
@@ -240,7 +248,7 @@ func (z *Zone) resume(now time.Time, c *call, out []Action) ([]Action, bool) {
 		}
 		return z.respondWith(now, c, n, before.Ended, 0, out), true
 	case term.InDoubt:
-		return z.failInDoubt(now, c, out), true
+		return z.respond(now, c, c.inDoubtResponse(), out), true
 	}
 	return out, false
 }

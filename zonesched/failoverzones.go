@@ -20,7 +20,7 @@ import (
 // HeldFor lists the calls of another zone, whose new leader asks for them. From then on, this zone takes no calls from
 // earlier leaders of that zone, because the new one would not know of them.
 func (z *Zone) HeldFor(now time.Time, zone string, leader api.Epoch) (out []zoneview.HeldCall) {
-	if !z.term.Leads() {
+	if !z.term.Leads() || z.isolation.isolated(now, &z.cfg) { // the latter may have a successor with further calls
 		return []zoneview.HeldCall{{Retry: true}}
 	}
 	if g := z.grantor.given[zone]; g != nil && leader.Compare(g.leader) > 0 {

@@ -54,6 +54,7 @@ type contact struct {
 	returnedAt  time.Time     // when it last reported after a silence
 	keptUntil   time.Time     // it does not count as lost before, since others have returned; see silence.go
 	late        time.Duration // how much later than usual
+	wantsHello  bool          // see wire.Heartbeat
 	clock       clock
 	healthCheck *wire.HealthCheck
 }

@@ -25,18 +25,22 @@ func (in *Inspector) KnowsNodes(now time.Time) bool {
 }
 
 // Reported counts the nodes that were live at the time alive, or have come since, and how many of them have reported
-// since the time asked. Nodes that are about to stop do not count.
-func (in *Inspector) Reported(alive, asked time.Time) (reported, known int) {
+// since the time asked. withoutHello of these lack their leader's hello. Nodes that are about to stop do not count.
+func (in *Inspector) Reported(alive, asked time.Time) (reported, withoutHello, known int) {
 	for _, n := range in.fleet.nodes {
 		if n.health.draining || alive.Sub(n.contact.lastSeen) > in.cfg.NodeTimeout {
 			continue
 		}
 		known++
-		if !n.contact.lastSeen.Add(-n.contact.late).Before(asked) { // it was sent since then, not only read
-			reported++
+		if n.contact.lastSeen.Add(-n.contact.late).Before(asked) { // it must be sent since then, not only read
+			continue
+		}
+		reported++
+		if n.contact.wantsHello {
+			withoutHello++
 		}
 	}
-	return reported, known
+	return reported, withoutHello, known
 }
 
 // Load counts the slots in service, the busy ones, and the waiting calls.

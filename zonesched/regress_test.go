@@ -956,7 +956,7 @@ func TestLateReportsProveLittle(t *testing.T) {
 	if a := find(b.acts, ActRun, "i1"); a != nil {
 		t.Errorf("sent again because of a report from before the call: %v", a)
 	}
-	if heard, _ := b.view().Reported(sent, sent.Add(time.Second)); heard != 0 {
+	if heard, _, _ := b.view().Reported(sent, sent.Add(time.Second)); heard != 0 {
 		t.Error("a node counts as heard, but sent nothing since then")
 	}
 	b.now = b.z.calls["i1"].timeoutAt

@@ -163,6 +163,7 @@ func (fl *fleet) describe(now time.Time, n *node, hb *wire.Heartbeat) {
 	n.health.leaving = n.health.leaving && !hb.Draining && now.Before(n.handover.expires)
 	n.health.diskFailed = hb.HealthCheck != nil && hb.HealthCheck.DiskFailed
 	n.contact.lastSeen, n.seq.boot, n.s3Stores = now, hb.Boot, hb.S3Stores
+	n.contact.wantsHello = hb.WantsHello
 	spec := specOf(hb)
 	if spec.className != "" {
 		spec.class = fl.hardware.number(spec.className)

@@ -1,6 +1,7 @@
 package zonesched
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -190,6 +191,43 @@ func TestNodesHorizonDecidesAboutCallsThatMayHaveEnded(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Later calls have completed, so the horizon covers the call, which has arrived 20 s ago.
+func TestNodesListsDecideAboutResumedCalls(t *testing.T) {
+	const window = 15_000
+	for name, c := range map[string]struct {
+		inv     api.Invocation
+		listed  bool
+		reachMs int64
+		want    api.Code
+	}{
+		"it was only queued":   {inv: api.Invocation{MayHaveEnded: true, UnconfirmedMs: 3000}, reachMs: window},
+		"a list that suffices": {inv: api.Invocation{MayHaveEnded: true, UnconfirmedMs: 3000}, reachMs: 4000},
+		"a list that is short": {api.Invocation{MayHaveEnded: true, UnconfirmedMs: 3000}, false, 2000, api.CodeUnavailable},
+		"a node of 0.11.0":     {api.Invocation{MayHaveEnded: true, UnconfirmedMs: 3000}, false, 0, api.CodeUnavailable},
+		"never confirmed":      {api.Invocation{MayHaveEnded: true}, false, window, api.CodeUnavailable},
+		"no ping was missed":   {},
+		"listed":               {listed: true, reachMs: window, want: api.CodeUnavailable},
+		"its key is listed":    {api.Invocation{IdemKey: "k", Keyed: orderKey}, true, window, api.CodeExists},
+	} {
+		b, _ := successor(t)
+		inv := c.inv
+		inv.ID, inv.Tenant, inv.Function, inv.WaitedMs = b.newID(), "t", "f", 20_000
+		for _, node := range []string{"near", "far"} {
+			hb := b.report(node, 2, 0)
+			hb.Horizon, hb.ForgottenMs = int64(callid.HorizonOf(b.newID())), c.reachMs
+			if c.listed {
+				hb.Forgotten = []uint64{api.Hash(cmp.Or(inv.Keyed.KeyOf(), inv.ID))}
+			}
+			b.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+		}
+		b.step(&Event{Kind: EvArrive, Resumed: true, Call: &inv})
+		a := find(b.acts, ActRespond, inv.ID)
+		if (a == nil) != (c.want == api.CodeOK) || a != nil && a.Response.Code != c.want {
+			t.Errorf("%s: got %s, want %q", name, text(b.acts), c.want)
+		}
 	}
 }
 

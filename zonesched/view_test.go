@@ -85,10 +85,10 @@ func TestHeardNodes(t *testing.T) {
 	b.silence(2 * b.z.cfg.NodeTimeout)
 	asked := b.now
 	b.node("a", 1, 0)
-	if heard, known := b.view().Reported(alive, asked); heard != 1 || known != 3 {
+	if heard, _, known := b.view().Reported(alive, asked); heard != 1 || known != 3 {
 		t.Errorf("heard %d of %d nodes, want 1 of 3", heard, known)
 	}
-	if heard, known := b.view().Reported(asked, asked); heard != 1 || known != 1 {
+	if heard, _, known := b.view().Reported(asked, asked); heard != 1 || known != 1 {
 		t.Errorf("of the nodes that were live when they were asked, heard %d of %d", heard, known)
 	}
 }

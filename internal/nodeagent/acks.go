@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/internal/base/callid"
 )
 
 // A node remembers a call until the zone has acknowledged its completion. Until then, another dispatch of the call
@@ -15,7 +14,7 @@ import (
 func (n *Node) send(now time.Time, c *wire.Completion, out []Action) []Action {
 	n.unacked = append(n.unacked, &unacked{c: c, sentAt: now})
 	if len(n.unacked) > n.cfg.MaxUnacked {
-		n.raiseHorizon(now, n.unacked[0].c)
+		n.forgotten.add(now, n.unacked[0].c)
 		n.unacked = n.unacked[1:]
 		n.dropped++
 	}
@@ -42,7 +41,7 @@ func (n *Node) acked(now time.Time, ids []string) {
 		if !slices.Contains(ids, u.c.ID) {
 			return false
 		}
-		n.raiseHorizon(now, u.c)
+		n.forgotten.add(now, u.c)
 		return true
 	})
 }
@@ -62,13 +61,6 @@ func (n *Node) sendAgain(now time.Time, u *unacked, out []Action) []Action {
 	c.Resent = true
 	c.Sandboxes, c.Objects, c.Evicted = nil, nil, nil
 	return append(out, n.complete(&c))
-}
-
-// raiseHorizon covers a completion that the node drops. A call with an idempotency key may run again anyway.
-func (n *Node) raiseHorizon(now time.Time, c *wire.Completion) {
-	if c.Keyed == nil {
-		n.horizon.Add(now, callid.HorizonOf(c.ID))
-	}
 }
 
 // retransmission is a dispatch that replaces an earlier copy. If the leader has reconnected in between, that copy can

@@ -15,7 +15,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/internal/meter"
 )
 
@@ -59,8 +58,8 @@ type Node struct {
 	metered   meter.Tally // see TakeUsage
 
 	// What remains of acknowledged calls, see acks.go.
-	horizon         callid.RecentHorizon
-	sendsHorizon    bool             // the leader understands it
+	forgotten       forgottenCalls
+	sendsHorizon    bool             // the leader understands wire.Heartbeat.Horizon
 	retransmissions []retransmission // of the current epoch, the oldest first
 
 	// Counters since the start of the process.
@@ -183,6 +182,7 @@ func (n *Node) Step(now time.Time, ev *Event, out []Action) []Action {
 		n.replaced.expire(now)
 		n.expireDownloads(now)
 		n.expireRetransmissions(now)
+		n.forgotten.expire(now)
 		out = n.resumeFetches(nil, out)
 		out = n.expire(now, out)
 		out = n.relieveHost(now, ev.ShortMB, out)
@@ -297,7 +297,7 @@ func (n *Node) Heartbeat(now time.Time) *wire.Heartbeat {
 		})
 	}
 	if n.sendsHorizon {
-		hb.Horizon = int64(n.horizon.At(now))
+		n.forgotten.report(now, hb)
 	}
 	for i := range n.downloads {
 		hb.Downloads = append(hb.Downloads, n.downloads[i].DownloadReport)

@@ -14,7 +14,7 @@ import (
 // entry. Keys have their own limit, so that large results evict none.
 const (
 	cacheTTL = 10 * time.Minute
-	// maxCacheBytes fits about 80,000 small results. A retry whose result was evicted gets resultEvicted.
+	// maxCacheBytes fits about 80,000 small results. A retry whose result was evicted gets ResultGone.
 	maxCacheBytes = 64 << 20
 	// maxKeyBytes fits about 670,000 keys. A retry whose key was evicted runs again.
 	maxKeyBytes = 128 << 20
@@ -23,9 +23,9 @@ const (
 // usedKey is the idempotency key of a call that must not run again.
 type usedKey struct{ key, tenant string }
 
-// resultEvicted returns the response to the retry of a call whose result is no longer cached. It is no rejection, which
+// ResultGone returns the response to the retry of a call whose result was evicted or lost. It is no rejection, which
 // would tell the caller that the call has not run.
-func resultEvicted(id string) *wire.Response {
+func ResultGone(id string) *wire.Response {
 	const why = "a call with this idempotency key has completed, but its result is no longer stored"
 	return &wire.Response{ID: id, Code: api.CodeExists, Message: why}
 }
@@ -42,7 +42,7 @@ func (c *Callers) cache(now time.Time, k *api.Keyed, a *wire.Response) {
 
 // Remembered returns what another scheduler of the zone needs to know after it has started, oldest first.
 func (c *Callers) Remembered(now time.Time) (all []wire.Kept) {
-	evicted := resultEvicted("")
+	evicted := ResultGone("")
 	c.keys.Expire(now)
 	for k := range c.keys.Values {
 		kept, hasResult := c.results.Get(now, k.key)

@@ -101,7 +101,7 @@ func TestKeysOfAThousandCallsASecondFit(t *testing.T) {
 	add := func(calls int) {
 		for range calls {
 			now = now.Add(time.Millisecond)
-			c.cache(now, &api.Keyed{Key: fmt.Sprintf("%032d", now.UnixMilli()), Tenant: "acme"}, resultEvicted(""))
+			c.cache(now, &api.Keyed{Key: fmt.Sprintf("%032d", now.UnixMilli()), Tenant: "acme"}, ResultGone(""))
 		}
 	}
 	add(int(cacheTTL / time.Millisecond))

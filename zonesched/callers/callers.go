@@ -213,7 +213,7 @@ func (c *Callers) earlier(now time.Time, inv *api.Invocation) (*wire.Response, *
 	p := c.calls[c.byKey[k.Key]]
 	switch {
 	case isUsed && !cached:
-		return resultEvicted(inv.ID), nil
+		return ResultGone(inv.ID), nil
 	case cached && !before.Call.Same(k) || !cached && p != nil && !p.keyed.Same(k):
 		return Rejection(inv.ID, api.CodeMismatch,
 			"an earlier call has used this idempotency key with another payload, other inputs or another JWT", 0), nil

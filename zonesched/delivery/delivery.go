@@ -12,6 +12,7 @@
 package delivery
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -54,6 +55,7 @@ type Delivery struct {
 	disconnects uint64 // at the beginning
 	// mayHaveEnded: a leader may have responded, and the response was lost.
 	mayHaveEnded bool
+	confirmedAt  time.Time // the call had not completed before this time
 	resumed      bool      // a leader had the call, and may have started it
 	firstLeader  api.Epoch // see wire.Invoke
 	resends      int
@@ -70,6 +72,7 @@ type Delivery struct {
 
 	// The results of probes.
 	probeAt     time.Time
+	askedAt     time.Time // of the oldest probe without a reply; zero if there is none
 	probedAt    time.Time // when the leader last replied, or the call was sent
 	unknown     bool      // it did not know the call
 	unreachable bool      // the zone has had no leader for a while
@@ -84,6 +87,7 @@ func New(cfg *Config, call *api.Invocation, resumed bool) Delivery {
 func (c *Delivery) Step(now time.Time, ev *Event, out []Action) []Action {
 	if c.began.IsZero() {
 		c.began, c.disconnects = now, ev.Disconnects
+		c.confirmedAt = now
 	}
 	if ev.Attempt != 0 && (!c.sent || ev.Attempt != c.attempt) {
 		return out
@@ -97,6 +101,10 @@ func (c *Delivery) Step(now time.Time, ev *Event, out []Action) []Action {
 		if !ev.Known && c.unknown { // probed twice, since the response may be on its way
 			return c.resend(now, ev, out)
 		}
+		if ev.Known && !c.mayHaveEnded && !c.askedAt.IsZero() {
+			c.confirmedAt = c.askedAt
+		}
+		c.askedAt = time.Time{}
 		c.probedAt, c.unknown = now, !ev.Known
 		if c.unknown && !c.cfg.Forwarded { // a response from another zone may wait for a slow link
 			c.probeAt = now.Add(min(reprobeDelay, c.cfg.ProbeInterval))
@@ -145,6 +153,7 @@ func (c *Delivery) advance(now time.Time, ev *Event, out []Action) []Action {
 	case c.sent:
 		if c.due(now, c.probeAt) {
 			c.probeAt = now.Add(c.cfg.ProbeInterval)
+			c.askedAt = cmp.Or(c.askedAt, now)
 			c.due(now, c.probeAt)
 			out = append(out, Action{Kind: ActProbe, Attempt: c.attempt})
 		}
@@ -230,7 +239,10 @@ func (c *Delivery) remaining(now time.Time) *api.Invocation {
 	}
 	call := *c.call
 	call.WaitedMs += float64(min(gone, maxWaited)) / 1e6
-	call.MayHaveEnded = call.MayHaveEnded || c.mayHaveEnded
+	if c.mayHaveEnded && !call.MayHaveEnded { // otherwise its doubt is older than this delivery
+		call.MayHaveEnded = true
+		call.UnconfirmedMs = now.Sub(c.confirmedAt).Milliseconds() + 1
+	}
 	if call.BudgetMs > 0 {
 		call.BudgetMs = max(call.BudgetMs-gone.Milliseconds(), 1)
 	}

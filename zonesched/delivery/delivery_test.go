@@ -98,6 +98,29 @@ func TestLostConnectionCountsFromTheBeginning(t *testing.T) {
 	}
 }
 
+// Only a probe that the leader has confirmed limits the doubt, from the time at which it was sent.
+func TestNextLeaderLearnsWhenTheCallWasLastConfirmed(t *testing.T) {
+	w := newBed(t, Config{}, nil)
+	w.after(20 * time.Second)
+	w.after(time.Second)
+	w.step(Event{Kind: EvProbed, Known: true})
+	w.after(2 * time.Second)
+	w.disconnects++
+	w.view, _ = w.view.Saw(w.now, "b", epoch(2), false)
+	w.view = w.view.Greeted(w.view.Epoch)
+	w.want("the leader fails", w.step(Event{}), "send (resumed)")
+	if call := w.sent.Call; !call.MayHaveEnded || call.UnconfirmedMs != 3001 {
+		t.Errorf("the next leader gets %+v", call)
+	}
+}
+
+func TestAwaitedCallOutlivesItsBudget(t *testing.T) {
+	w := newBed(t, Config{Forwarded: true}, func(i *api.Invocation) { i.IdemKey, i.BudgetMs, i.Awaited = "k", 1000, true })
+	w.want("long after its deadline", w.after(time.Minute), "probe")
+	w.view = w.view.Granted(epoch(2))
+	w.want("the other zone has a new leader", w.step(Event{}), "send (resumed)")
+}
+
 // What callers get in the end, after responses that say different things about whether their call has run.
 func TestEnds(t *testing.T) {
 	unavailable := func(searchBegan, moved bool) *wire.Response {

@@ -38,7 +38,8 @@ type Event struct {
 	Response     *wire.Response
 	CatalogStale bool
 	Known        bool
-	// Leader and Cuts are part of each event: who leads the zone, and how often this scheduler has lost its connection.
+	// Leader and Disconnects are part of each event. Disconnects grows whenever this scheduler may have missed a
+	// response: it has lost its connection, or its leader has missed pings.
 	Leader      *LeaderView
 	Disconnects uint64
 	// Stalled is part of each event, too: the bus does not reply to pings, so a call that is sent now may be lost.

@@ -9,7 +9,7 @@ type EventKind uint8
 
 const (
 	// EvLeader means that another scheduler leads, or the same one under another epoch. Leader is empty if there is
-	// none, or if it is this scheduler.
+	// none, or if it is this scheduler. Mine is set then.
 	EvLeader EventKind = iota
 	// EvWake means that the timer of the last ActWake has fired.
 	EvWake
@@ -20,7 +20,8 @@ const (
 	EvReply
 	// EvNoResponders means that the probe of Leader had no responders.
 	EvNoResponders
-	// EvNodes is the result of ActCount: Reported of Known nodes have reported.
+	// EvNodes is the result of ActCount: Reported of Known nodes have reported. WithoutHello of those have had no
+	// hello of the leader.
 	EvNodes
 	// EvRevoked means that ActRevoke has completed, with or without success.
 	EvRevoked
@@ -30,7 +31,9 @@ const (
 type Event struct {
 	Kind            EventKind
 	Leader          string
+	Mine            bool
 	Reported, Known int
+	WithoutHello    int
 }
 
 // ActionKind says what to do.

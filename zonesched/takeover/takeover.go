@@ -8,9 +8,15 @@
 // It may also be the standby that is partitioned. So the standby asks all nodes to report. If most of them do, it
 // revokes the leader's lease, and the oldest standby leads. If that one is dead, too, the same happens to it. In all
 // other cases the lease decides.
+//
+// Reaching the nodes does not prove a way to the leader: NATS relays a message over one route only, and routes return
+// one by one. So a scheduler that has started, or was cut off or paused, revokes nothing until a leader has replied to
+// it, or it has reached most nodes for a while. One that was deposed has probably lost only the route to its successor,
+// and the two would depose each other forever. So it needs a reply, unless that successor does not reach most nodes.
 package takeover
 
 import (
+	"cmp"
 	"maps"
 	"time"
 )
@@ -28,12 +34,19 @@ const (
 	startupGrace = 500 * time.Millisecond
 	// reconnectGrace is how long the others may take to reconnect after this scheduler was disconnected.
 	reconnectGrace = 2 * time.Second
+	// RouteGrace is how long the route to the leader may return after those to most nodes. A later one costs one change
+	// of leader. A leader that has lost all its routes, but not etcd, is replaced only after this time.
+	RouteGrace = 5 * time.Second
+	// lossAfter is the time without a reply after which the leader's responses may be lost too.
+	lossAfter = 3 * probeInterval
 	// silenceHalfLife is the time after which the doubled Silence of a scheduler is halved.
 	silenceHalfLife = 10 * time.Minute
 )
 
 // Config of a Machine.
 type Config struct {
+	// Name is that of this scheduler. Another leader with this name is its earlier process.
+	Name string
 	// Silence is the time without a reply after which a leader counts as failed.
 	Silence time.Duration
 	// Lease is the TTL of a leader's lease. Silence doubles for a scheduler that was replaced although it was only
@@ -51,7 +64,15 @@ type Machine struct {
 	old        string             // the last leader that was replaced because of silence
 	replacedAt time.Time
 	joined     time.Time // when the others should have reconnected after the last EvDisconnected
-	watch                // is reset for each leader
+	doubt      doubt
+	watch      // is reset for each leader
+}
+
+// doubt says why a silent leader may be healthy. Any reply of a leader ends it.
+type doubt struct {
+	hasReturned bool // this scheduler has started, or was cut off or paused
+	hasLed      bool
+	reachedAt   time.Time // since when it reaches most nodes; zero if it does not
 }
 
 type watch struct {
@@ -73,13 +94,19 @@ type silence struct {
 }
 
 // New makes a machine that knows of no leader yet.
-func New(cfg Config) *Machine { return &Machine{cfg: cfg, slower: map[string]silence{}} }
+func New(cfg Config) *Machine {
+	return &Machine{cfg: cfg, slower: map[string]silence{}, doubt: doubt{hasReturned: true}}
+}
 
 // Step handles one event, and appends the actions to out.
 func (m *Machine) Step(now time.Time, ev Event, out []Action) []Action {
 	switch {
 	case ev.Kind == EvDisconnected:
 		m.joined = now.Add(reconnectGrace)
+		m.doubt.noteCutOff()
+	case ev.Kind == EvLeader && ev.Mine:
+		m.doubt = doubt{hasLed: true}
+		fallthrough
 	case ev.Kind == EvLeader:
 		if m.silentFor() > m.allowed(m.leader, now)/2 { // another standby may have been slightly faster
 			m.old, m.replacedAt = m.leader, now
@@ -109,6 +136,7 @@ func (m *Machine) Step(now time.Time, ev Event, out []Action) []Action {
 		out = append(out, Action{Kind: ActWake, At: now.Add(probeInterval)})
 	case EvReply:
 		m.hadReply = true
+		m.doubt = doubt{}
 		m.watch = watch{leader: m.leader, alive: now, from: now}
 	case EvNoResponders:
 		out = m.nobody(now, out)
@@ -157,13 +185,41 @@ func (m *Machine) nodes(now time.Time, ev Event, out []Action) []Action {
 	switch {
 	case m.asked.IsZero() || m.revoking: // the leader has replied meanwhile
 	case 2*ev.Reported > ev.Known:
-		m.revoking = true
-		return append(out, Action{Kind: ActRevoke, Silent: m.gone.IsZero()})
-	case ev.Known > 0 && !m.cutOff && now.Sub(m.asked) >= reportTimeout:
-		m.cutOff = true
-		return append(out, Action{Kind: ActCutOff})
+		m.doubt.reachedAt = cmp.Or(m.doubt.reachedAt, now)
+		if m.leader == m.cfg.Name || m.doubt.isOver(now, ev) {
+			m.revoking = true
+			return append(out, Action{Kind: ActRevoke, Silent: m.gone.IsZero()})
+		}
+	case now.Sub(m.asked) >= reportTimeout:
+		m.doubt.noteCutOff()
+		if ev.Known > 0 && !m.cutOff {
+			m.cutOff = true
+			return append(out, Action{Kind: ActCutOff})
+		}
 	}
 	return out
+}
+
+func (d *doubt) noteCutOff() {
+	d.hasReturned = true
+	d.reachedAt = time.Time{}
+}
+
+// isOver reports whether a scheduler that reaches most nodes may depose a silent leader.
+func (d *doubt) isOver(now time.Time, nodes Event) bool {
+	hasWaited := now.Sub(d.reachedAt) >= RouteGrace
+	if d.hasLed {
+		leaderReachesNodes := 2*nodes.WithoutHello <= nodes.Known
+		return hasWaited && !leaderReachesNodes
+	}
+	return hasWaited || !d.hasReturned
+}
+
+// MissesPings reports whether the leader has not replied for a few pings, or the last one had no responders. Behind a
+// broken route, it still runs calls, whose responses do not arrive either.
+func (m *Machine) MissesPings(now time.Time) bool {
+	isSilent := now.Sub(m.alive) > lossAfter
+	return m.leader != "" && (isSilent || !m.gone.IsZero())
 }
 
 // silentFor is how long the leader has not replied. It counts probes, not time: if this scheduler was paused itself,

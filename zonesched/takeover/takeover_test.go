@@ -232,3 +232,41 @@ func TestOwnTrouble(t *testing.T) {
 		}
 	}
 }
+
+// The standby reaches all nodes, and its probes have no responders from 10 s on.
+func TestWhenAStandbyInDoubtRevokes(t *testing.T) {
+	const never = time.Duration(0)
+	reply, lead := Event{Kind: EvReply, Leader: "a"}, Event{Kind: EvLeader, Mine: true}
+	follow, cut := Event{Kind: EvLeader, Leader: "a"}, Event{Kind: EvDisconnected}
+	for name, c := range map[string]struct {
+		name         string
+		before       []Event
+		withoutHello int
+		want         time.Duration // to the second
+	}{
+		"the leader has replied":     {before: []Event{follow, cut, reply}, want: 10 * time.Second},
+		"it has just started":        {before: []Event{follow}, want: 10*time.Second + RouteGrace},
+		"it was cut off":             {before: []Event{follow, reply, cut}, want: 10*time.Second + RouteGrace},
+		"its earlier process leads":  {name: "a", before: []Event{follow}, want: 10 * time.Second},
+		"it was deposed":             {before: []Event{lead, follow}, want: never},
+		"its successor has replied":  {before: []Event{lead, follow, reply}, want: 10 * time.Second},
+		"its successor reaches none": {before: []Event{lead, follow}, withoutHello: 2, want: 10*time.Second + RouteGrace},
+	} {
+		cfg, start := config(), time.Unix(1e9, 0)
+		cfg.Name = c.name
+		m, got := New(cfg), never
+		for _, ev := range c.before {
+			m.Step(start, ev, nil)
+		}
+		for at := 10 * time.Second; at < time.Minute && got == never; at += probeInterval {
+			m.Step(start.Add(at), Event{Kind: EvNoResponders, Leader: "a"}, nil)
+			nodes := Event{Kind: EvNodes, Reported: 3, Known: 3, WithoutHello: c.withoutHello}
+			if actions := m.Step(start.Add(at), nodes, nil); len(actions) > 0 && actions[0].Kind == ActRevoke {
+				got = at.Truncate(time.Second)
+			}
+		}
+		if got != c.want {
+			t.Errorf("%s: it revokes after %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -192,11 +192,12 @@ func (t *Term) Stopped(m *wire.Completion) {
 }
 
 // Forget forgets the calls in other zones after InheritFor, unless they have an idempotency key. Those that had
-// completed there follow after cachedFor, and everything else after RetainFor.
+// completed there follow after cachedFor, with the nodes' lists of forgotten calls, and everything else after RetainFor.
 func (t *Term) Forget(now time.Time) {
 	switch age := now.Sub(t.since); {
 	case age >= RetainFor:
 		t.inheritance = inheritance{}
+		t.listed = nil
 	case age >= InheritFor && !t.aged:
 		t.aged = true
 		keyed := make(map[string]bool, len(t.keys))
@@ -206,6 +207,7 @@ func (t *Term) Forget(now time.Time) {
 		maps.DeleteFunc(t.calls, func(id string, c Call) bool { return c.Zone != "" && !keyed[id] })
 	case age >= cachedFor && !t.stale:
 		t.stale = true
+		t.listed = nil
 		maps.DeleteFunc(t.calls, func(_ string, c Call) bool { return c.Zone != "" && c.Over })
 	}
 }

@@ -7,7 +7,7 @@
 // there, and other zones that may have calls of this one. Until all of them have reported, such a call waits (Wait). If
 // a witness knows the call, it continues there (Call.Next). If all have reported and none knows it, it has never run
 // (Complete), unless its response was lost on the way to its gateway. The witnesses have then forgotten the call, so
-// they also report which calls they may have forgotten (MayHaveForgotten).
+// they also report which calls they have forgotten (MayHaveEnded).
 package term
 
 import (
@@ -61,11 +61,10 @@ type current struct {
 	silent  int // witnesses that have not reported yet
 	// missed: something may have run for an earlier leader that no witness will report.
 	missed bool
-	// horizon covers the calls that nodes have run for earlier leaders, and have forgotten.
-	horizon callid.Horizon
 	// unknownUntil: until then, nodes that this scheduler does not know yet may report, since it has just started.
 	unknownUntil time.Time
 	inheritance
+	forgetting
 }
 
 // New returns the state of a scheduler that does not lead and knows no node.
@@ -73,7 +72,8 @@ func New(cfg Config) Term { return Term{cfg: cfg} }
 
 // Begin makes this scheduler the leader. after: the zone may have had a leader before, also this scheduler.
 func (t *Term) Begin(now time.Time, epoch api.Epoch, after bool) {
-	t.current = current{epoch: epoch, since: now, helloAt: now, missed: !t.KnowsNodes(now), horizon: callid.NoneForgotten}
+	t.current = current{epoch: epoch, since: now, helloAt: now, missed: !t.KnowsNodes(now)}
+	t.forgetting = forgetting{horizon: callid.NoneForgotten, unlisted: callid.NoneForgotten}
 	if t.missed && after {
 		t.unknownUntil = now.Add(ReportTimeout)
 	}
@@ -130,24 +130,6 @@ func (t *Term) Reported() (all bool, from time.Time) {
 
 // Miss records that something may have run for an earlier leader that no witness will report.
 func (t *Term) Miss() { t.missed = true }
-
-// Forgot records the horizon of a node.
-func (t *Term) Forgot(horizon int64) { t.horizon = t.horizon.With(callid.Horizon(horizon)) }
-
-// Horizon returns the callid.Horizon of the nodes that have reported. It is not known if a call was missed.
-func (t *Term) Horizon() int64 {
-	if t.missed {
-		return 0
-	}
-	return int64(t.horizon)
-}
-
-// MayHaveForgotten reports whether a witness with a horizon may have run a call, and forgotten it. age is the time
-// since the call's arrival at its gateway. Horizons cover only callid.HorizonWindow, and half of that is left for the
-// time that messages take.
-func MayHaveForgotten(horizon int64, id string, age time.Duration) bool {
-	return age >= callid.HorizonWindow/2 || callid.Horizon(horizon).Covers(id)
-}
 
 // Complete reports whether an unknown call has never run: every witness has reported, and nothing was forgotten.
 func (t *Term) Complete(now time.Time) bool {

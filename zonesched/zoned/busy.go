@@ -12,7 +12,8 @@ const busyWindow = 30 * time.Second
 // busyMeter measures how much of its time the loop works. The loop is serial, so that limits the zone. It is wall
 // time: a loop that waits for a core is as unable to take more calls as one that computes.
 type busyMeter struct {
-	total atomic.Int64 // in ns; any goroutine may read it
+	total atomic.Int64  // in ns; any goroutine may read it
+	steps atomic.Uint64 // completed messages; likewise
 
 	// Owned by the loop.
 	sampledAt    time.Time

@@ -2,6 +2,7 @@ package zoned
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,11 +27,13 @@ type election struct {
 	// changed is called before env.leader changes.
 	changed func(old *session.LeaderState, l membership.Leadership, newTerm bool)
 	// unlinked reports that another scheduler of the zone reaches the hub, and this one does not.
-	unlinked  func() bool
-	candidacy context.Context
-	resign    context.CancelFunc
-	hello     atomic.Pointer[membership.Leadership] // the latest one of another scheduler
-	newHello  chan struct{}
+	unlinked func() bool
+	// candidates lists the schedulers that take part in the election, as far as etcd responds.
+	candidates func(context.Context) []string
+	candidacy  context.Context
+	resign     context.CancelFunc
+	hello      atomic.Pointer[membership.Leadership] // the latest one of another scheduler
+	newHello   chan struct{}
 }
 
 func newElection(e *env, s *scheduler, changed func(*session.LeaderState, membership.Leadership, bool)) *election {
@@ -50,7 +53,8 @@ func (e *election) routes() []messaging.Route {
 // the scheduler resigns. From then on, hellos are enough to know who leads.
 func (e *election) run(catalogLoaded <-chan struct{}) {
 	if tasks.Await(e.candidacy, catalogLoaded) {
-		for e.campaign() && awaitFor(e.candidacy, e.deps.Connected, 0) {
+		loopResponds := func() bool { return e.sched.Wait(e.candidacy, func() {}) == nil }
+		for e.campaign() && loopResponds() && awaitFor(e.candidacy, e.deps.Connected, 0) {
 			e.deps.Log.Info("taking part in elections again")
 		}
 	}
@@ -64,6 +68,7 @@ func (e *election) run(catalogLoaded <-chan struct{}) {
 // that after zone.scheduler.node_timeout in one of these states:
 //   - Without the bus, it reaches neither nodes nor other gateways. Its nodes count as failed by then anyway.
 //   - As a leader that alone has no link to the hub, it can neither copy code nor forward calls.
+//   - As a leader whose loop hangs, it still renews its lease. Its standbys may be in doubt, see package takeover.
 func (e *election) campaign() (withdrawn bool) {
 	ctx, withdraw := context.WithCancel(e.candidacy)
 	var watching sync.WaitGroup
@@ -79,6 +84,12 @@ func (e *election) campaign() (withdrawn bool) {
 		"no connection to the bus: withdrawing from elections until it is back")
 	withdrawIf(func() bool { return e.leader.Mine() && e.unlinked() },
 		"only other schedulers of the zone reach the hub: resigning")
+	watching.Go(func() {
+		if e.awaitHang(ctx) {
+			e.deps.Log.Error("the loop of this leader hangs: resigning")
+			withdraw()
+		}
+	})
 	err := e.deps.Elector.Run(ctx, e.observe)
 	if err != nil && ctx.Err() == nil {
 		e.deps.Log.Error("election ended", "err", err)
@@ -87,6 +98,27 @@ func (e *election) campaign() (withdrawn bool) {
 	withdraw()
 	watching.Wait()
 	return withdrawn
+}
+
+// awaitHang returns true once the loop of this leader has completed no step for zone.scheduler.node_timeout, and a
+// standby exists. An overloaded loop still completes steps. It counts checks instead of time, since a pause of the whole
+// process is no hang. It returns false if ctx is done.
+func (e *election) awaitHang(ctx context.Context) bool {
+	isOther := func(name string) bool { return name != e.cfg.Name }
+	var steps uint64
+	var stalled time.Duration
+	for tasks.Sleep(ctx, busCheckInterval) {
+		stalled += busCheckInterval
+		if current := e.sched.busy.steps.Load(); current != steps {
+			steps = current
+			stalled = 0
+		}
+		hangs := stalled > max(e.cfg.Sched.NodeTimeout, e.cfg.LeaderTimeout, pauseThreshold)
+		if hangs && e.leader.Mine() && slices.ContainsFunc(e.candidates(ctx), isOther) {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitFor returns true once a condition has held for longer than d, and false if ctx is done.

@@ -69,6 +69,7 @@ func (d *Daemon) handle(m *message) {
 	}
 	d.runTimers()
 	s.busy.total.Add(int64(time.Since(began)))
+	s.busy.steps.Add(1)
 	if d.life.Closing() && s.view.Idle() && d.Sessions.Idle() && d.queries.nestedActive.Load() == 0 &&
 		s.mailbox.Len() == 0 {
 		s.outbox.flush(time.Now(), true)

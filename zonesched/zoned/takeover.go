@@ -43,7 +43,7 @@ func newWatcher(e *env, s *scheduler, a *admin.Client) *watcher {
 	return &watcher{
 		env: e, sched: s, admin: a, events: make(chan takeover.Event), seen: session.NewLeader().Load(),
 		machine: takeover.New(takeover.Config{
-			Silence: e.cfg.LeaderTimeout, Lease: e.deps.Lease, Lost: lostAfter * e.cfg.AskAfter,
+			Name: e.cfg.Name, Silence: e.cfg.LeaderTimeout, Lease: e.deps.Lease, Lost: lostAfter * e.cfg.AskAfter,
 		}),
 	}
 }
@@ -84,7 +84,7 @@ func (w *watcher) run() {
 			if !l.Mine && !l.Nobody() {
 				w.watched = cmp.Or(l.Leader, l.Epoch.String())
 			}
-			ev, idle = takeover.Event{Kind: takeover.EvLeader, Leader: w.watched}, false
+			ev, idle = takeover.Event{Kind: takeover.EvLeader, Leader: w.watched, Mine: l.Mine}, false
 		}
 		if !idle {
 			w.step(ev)
@@ -93,7 +93,12 @@ func (w *watcher) run() {
 }
 
 func (w *watcher) step(ev takeover.Event) {
-	for _, a := range w.machine.Step(time.Now(), ev, nil) {
+	now := time.Now()
+	actions := w.machine.Step(now, ev, nil)
+	if w.machine.MissesPings(now) {
+		w.missedPings.Add(1)
+	}
+	for _, a := range actions {
 		w.execute(a)
 	}
 }
@@ -118,7 +123,8 @@ func (w *watcher) execute(a takeover.Action) {
 	case takeover.ActCount:
 		w.tasks.Go(func() {
 			ev := takeover.Event{Kind: takeover.EvNodes}
-			if w.sched.Wait(ctx, func() { ev.Reported, ev.Known = w.sched.view.Reported(a.Alive, a.Asked) }) == nil {
+			count := func() { ev.Reported, ev.WithoutHello, ev.Known = w.sched.view.Reported(a.Alive, a.Asked) }
+			if w.sched.Wait(ctx, count) == nil {
 				w.post(ev)
 			}
 		})

@@ -105,6 +105,38 @@ func TestSilentLeaderIsReplaced(t *testing.T) {
 	})
 }
 
+// A standby in doubt revokes no lease, so a leader whose loop hangs must resign, also with a full mailbox.
+func TestLeaderWhoseLoopHangsResignsForAStandby(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBed(t)
+		var candidates atomic.Pointer[[]string]
+		candidates.Store(&[]string{"a"})
+		lead := b.scheduler("a", func(_ *Config, d *Deps) {
+			d.Candidates = func(context.Context) ([]string, error) { return *candidates.Load(), nil }
+		})
+		patient := func(c *Config, _ *Deps) { c.LeaderTimeout = time.Hour }
+		follow := b.scheduler("b", patient)
+		goOn := make(chan struct{})
+		lead.sched.Do(func() { <-goOn })
+		for range 2 * mailboxSize {
+			lead.sched.Run(func() {})
+		}
+		<-time.After(3 * lead.cfg.Sched.NodeTimeout)
+		if follow.leads() {
+			t.Fatal("it has resigned, although etcd names no standby")
+		}
+		candidates.Store(&[]string{"a", "b"})
+		polltest.Until(t, "the standby leads", follow.leads)
+		follow.Kill()
+		<-time.After(3 * lead.cfg.Sched.NodeTimeout)
+		if lead.leads() {
+			t.Error("it leads again, although its loop still hangs")
+		}
+		close(goOn)
+		polltest.Until(t, "it leads again", lead.leads)
+	})
+}
+
 // asked is an elector that tells when it reads the election.
 type asked struct {
 	membership.Elector

@@ -52,6 +52,14 @@ func (b *Mailbox[T]) Send(m T) bool {
 	return b.queueLocked(m)
 }
 
+// Post queues a message without waiting for space, so something else must limit such messages. It returns false if the
+// mailbox is closed.
+func (b *Mailbox[T]) Post(m T) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.queueLocked(m)
+}
+
 // Run handles a message on this goroutine if nothing is ahead of it, and otherwise queues it. It never waits for space,
 // so handlers can call it, and something else must limit such messages. The caller must hold no lock that the handler
 // takes. It returns false if the mailbox is closed.

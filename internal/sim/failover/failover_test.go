@@ -31,6 +31,8 @@ const (
 	waitsForTurn         // a call that an earlier leader has started waits for its function's limit
 	forgetsBatches       // a leader continues the usage ledger without knowing which batches it has
 	neverRelists         // a scheduler does not ask for the sandboxes that it has missed
+	trustsSilence        // gateways ignore missed pings, and nodes name no forgotten calls
+	deposesAtReturn      // a standby revokes a lease as soon as it reaches most nodes
 	releasesAtOnce       // a source does not wait for the calls of its earlier consumers
 	ignoresForwarded     // it waits only for those in its own zone
 	batchMoves           // a batch resumes at the next leader, like other calls
@@ -51,17 +53,21 @@ const (
 	stop        // of a scheduler, gracefully
 	isolate     // a machine with a scheduler and a node loses etcd and all others
 	pauseSerial // see pauseAcrossFailovers
+	brokenRoute // see breakRoute
+	lateRoute   // see returnLate
 	faults
 	// cutAtFinish is a disconnect between the record of an asynchronous call and its removal from the queue. Only runs
 	// that ask for it have it.
 	cutAtFinish
 	// The same holds for these. Each is the only fault of its run, so that it permits no second execution.
-	lateRetry    // see retryLate
-	slowNode     // see stallNode
-	isolateHalf  // see isolateWithHalf
-	bothLeaders  // see killBothLeaders
-	lostResponse // see loseResponse
-	nodesFirst   // see loseNodesFirst
+	lateRetry      // see retryLate
+	slowNode       // see stallNode
+	isolateHalf    // see isolateWithHalf
+	bothLeaders    // see killBothLeaders
+	lostResponse   // see loseResponse
+	nodesFirst     // see loseNodesFirst
+	oneBrokenRoute // of the leader, until the end
+	oneLateRoute   // of a standby
 	// These are the events of an ordinary day, see ordinaryDay.
 	silentServer
 	reconnectStorm
@@ -82,7 +88,7 @@ const (
 func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world {
 	w := &world{
 		bug: b, rng: rand.New(rand.NewPCG(seed, 35)), now: start, trace: trace, last: map[string]time.Time{},
-		named: map[string]*call{}, homes: seed%8 == 7,
+		named: map[string]*call{}, homes: seed%8 == 7, broken: map[way]time.Time{},
 	}
 	for range 1 + w.rng.IntN(4) { // a few kinds at a time lead deeper into each
 		w.kinds = append(w.kinds, fault(w.rng.IntN(int(faults))))
@@ -100,6 +106,7 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 		for i := range 3 {
 			s := &scheduler{process: process{world: w, name: fmt.Sprintf("%s-s%d", z.name, i)}, zone: z}
 			n := &node{process: process{world: w, name: fmt.Sprintf("%s-n%d", z.name, i)}, zone: z}
+			n.listsNothing = seed%10 == 4 && i == 0
 			z.schedulers, z.nodes = append(z.schedulers, s), append(z.nodes, n)
 		}
 	}
@@ -227,6 +234,17 @@ func (w *world) fail() {
 		s.isolateFor(min(2*long, left)) // mostly for longer than a node may be silent
 	case pauseSerial:
 		w.pauseAcrossFailovers(z)
+	case brokenRoute:
+		s.breakRoute(long)
+	case lateRoute:
+		s.returnLate(long)
+	case oneBrokenRoute:
+		z.leader().breakRoute(left)
+		return
+	case oneLateRoute:
+		_, standby := z.leaderAndStandby()
+		standby.returnLate(w.between(noticedCut, 2*noticedCut))
+		return
 	case lateRetry:
 		w.retryLate(z)
 		return
@@ -328,6 +346,8 @@ func TestPlantedBugs(t *testing.T) {
 		{"a paused call that runs again", waitsForTurn, []fault{pauseSerial}},
 		{"usage that counts twice", forgetsBatches, []fault{kill}},
 		{"sandboxes that a scheduler has missed", neverRelists, nil},
+		{"a response that a broken route has lost", trustsSilence, []fault{oneBrokenRoute}},
+		{"a standby that deposes at its return", deposesAtReturn, []fault{oneLateRoute}},
 		{"lanes that are released at once", releasesAtOnce, []fault{kill}},
 		{"a forwarded batch that nobody waits for", ignoresForwarded, []fault{kill}},
 		{"a batch that resumes at the next leader", batchMoves, []fault{split}},

@@ -42,7 +42,7 @@ func (t *transit) step(ev delivery.Event) {
 		return
 	}
 	view := s.views[t.to]
-	ev.Leader, ev.Disconnects = view, uint64(s.disconnects)
+	ev.Leader, ev.Disconnects = view, uint64(s.disconnects+s.missedPings)
 	ev.Stalled = s.partition < 0 && s.now.Sub(s.moved) >= time.Second
 	for _, a := range t.Step(s.now, &ev, nil) {
 		response := func(kind delivery.EventKind) func() {
@@ -193,6 +193,9 @@ func (w *world) call(c *call) {
 		switch ran := len(c.runs); {
 		case c.response != nil:
 			w.violated(inv.ID, "the caller gets two responses")
+		case a.Code == api.CodeExists && !a.Rejected && ran == 0:
+			w.violated(inv.ID, "the call's result is gone, but it has not run")
+		case a.Code == api.CodeExists && !a.Rejected && !w.flawless && !c.once:
 		case c.keyed && a.Code != api.CodeOK:
 			again()
 			return
@@ -217,7 +220,10 @@ func (w *world) ran(m *wire.Run, r *run) {
 	}
 	for _, e := range c.runs {
 		retryable := c.keyed || c.async
-		excused := retryable && !c.once && (c.delayed || mayRepeat(m, e, r, c.began)) || !retryable && unnoticed(m, e, c)
+		excused := unnoticed(m, e, c) || wasForwardedLate(m, e, r, c)
+		if retryable {
+			excused = !c.once && (c.delayed || mayRepeat(m, e, r, c.began) || bothZonesFailed(e, r, c.began))
+		}
 		if excused && !w.flawless {
 			continue
 		}
@@ -227,16 +233,34 @@ func (w *world) ran(m *wire.Run, r *run) {
 	c.runs = append(c.runs, r)
 }
 
-// unnoticed reports whether the leader that has sent m cannot know that e has run a call without a key:
-//   - The bus fell into parts, so that the response was lost. The gateway does not notice that.
-//   - The node of e had a fault, or e was in another zone whose leader failed, and the leader that has sent m has
-//     started since. It has never had a message from that node or zone.
+// unnoticed reports whether the leader that has sent m cannot know that e has run a call without a key. The node of e
+// had a fault, or e was in another zone whose leader failed, and the leader that has sent m has started since. So it has
+// never had a message from that node or zone.
 func unnoticed(m *wire.Run, e *run, c *call) bool {
 	return slices.ContainsFunc(slices.Concat(c.zone.schedulers, e.on.zone.schedulers), func(s *scheduler) bool {
-		return s.partition > 0 || s.split.After(c.began) ||
-			s.core.Epoch() == m.Epoch && s.upAt.After(e.began) &&
-				(e.on.failedSince(e.began) || e.on.zone != c.zone && !e.on.zone.ledSince(e.began))
+		return s.core.Epoch() == m.Epoch && s.upAt.After(e.began) &&
+			(e.on.failedSince(e.began) || e.on.zone != c.zone && !e.on.zone.ledSince(e.began))
 	})
+}
+
+// wasForwardedLate reports whether r may come from a leader of the call's zone that does not know of its successor. The
+// other zone rejects such calls, unless its own leader has changed since that successor has asked it.
+func wasForwardedLate(m *wire.Run, e, r *run, c *call) bool {
+	isUninformed := func(s *scheduler) bool { return s.etcdLostAt.After(c.began) && s.cutSince(c.began) }
+	isNewSender := func(s *scheduler) bool { return s.core.Epoch() == m.Epoch && s.ledAt.After(e.began) }
+	return e.on.zone == c.zone && r.on.zone != c.zone && slices.ContainsFunc(r.on.zone.schedulers, isNewSender) &&
+		slices.ContainsFunc(c.zone.schedulers, isUninformed)
+}
+
+// bothZonesFailed reports whether e and r are in two zones whose leaders have both had a fault. One may then not reply
+// to the other in time, and a call that may be retried does not wait for that.
+func bothZonesFailed(e, r *run, since time.Time) bool {
+	hasFailed := func(z *zone) bool {
+		return !slices.ContainsFunc(z.schedulers, func(s *scheduler) bool {
+			return s.leads() && s.ledAt.Before(since) && !s.failedSince(since)
+		})
+	}
+	return e.on.zone != r.on.zone && hasFailed(e.on.zone) && hasFailed(r.on.zone)
 }
 
 // ledSince reports whether one leader has led the zone all the time since then.

@@ -13,13 +13,14 @@ import (
 // node runs the production core of a node. Its functions only take time.
 type node struct {
 	process
-	zone    *zone
-	core    *nodeagent.Node
-	epoch   api.Epoch          // on its disk
-	late    map[*wire.Run]bool // from leaders that were replaced
-	running map[string]*run    // what its sandboxes work on, by id
-	drains  bool
-	outbox  *meter.Outbox
+	zone         *zone
+	core         *nodeagent.Node
+	epoch        api.Epoch          // on its disk
+	late         map[*wire.Run]bool // from leaders that were replaced
+	running      map[string]*run    // what its sandboxes work on, by id
+	drains       bool
+	listsNothing bool // it names no forgotten calls, like a node of 0.11.0
+	outbox       *meter.Outbox
 }
 
 // run is one execution of a function.
@@ -115,6 +116,9 @@ func (n *node) act(a *nodeagent.Action) {
 		}
 	case nodeagent.ActReport:
 		hb := n.core.NextHeartbeat(n.now)
+		if n.bug == trustsSilence || n.listsNothing {
+			hb.Forgotten, hb.ForgottenMs = nil, 0
+		}
 		hb.HealthCheck = &wire.HealthCheck{UnixMs: n.now.UnixMilli()} // schedulers see by it how late they read the report
 		for _, s := range n.zone.schedulers {
 			n.send(&s.process, "heartbeat", func() { s.onHeartbeat(hb) })

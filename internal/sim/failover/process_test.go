@@ -21,11 +21,13 @@ type process struct {
 	etcdLostAt time.Time
 	// partition is the part of the bus that it reaches. 0 is the main part. In another one it is alone, and does not
 	// notice. -1: it has no connection at all. Then its messages leave when the connection is back.
-	partition   int
-	late        []func()
-	disconnects int       // how often it has lost its connection
-	moved       time.Time // when island last changed
-	split       time.Time // when it was last in another part
+	partition    int
+	late         []func()
+	disconnects  int       // how often it has lost its connection
+	moved        time.Time // when island last changed
+	split        time.Time // when it was last in another part
+	routeReturns time.Time // when the last of its broken routes works again
+	returnedAt   time.Time // when it has last started, or was back from a pause or a cut that it can notice
 	// silenced: its server of the bus is silent, and it has not noticed yet. stalled has what it has sent meanwhile.
 	silenced bool
 	stalled  []func()
@@ -65,12 +67,12 @@ func (p *process) send(to *process, subject string, f func()) {
 	case p.partition < 0:
 		p.late = append(p.late, func() { p.send(to, subject, f) })
 		return
-	case p.partition != to.partition:
+	case p.partition != to.partition || p.isBroken(way{p, to}):
 		return
 	}
 	deliver := func() {
 		switch {
-		case to.partition < 0 || to.silenced || to.life != life:
+		case to.partition < 0 || to.silenced || to.life != life || p.isBroken(way{p, to}):
 		case to.paused && subject == "reply":
 			to.news = slices.Insert(to.news, 0, f)
 		case to.paused && subject == "hello":
@@ -170,7 +172,9 @@ func (p *process) failedSince(t time.Time) bool {
 }
 
 // cutSince reports whether the process was cut off from the bus after t.
-func (p *process) cutSince(t time.Time) bool { return p.partition != 0 || p.moved.After(t) }
+func (p *process) cutSince(t time.Time) bool {
+	return p.partition != 0 || p.moved.After(t) || p.routeReturns.After(t)
+}
 
 // wake ends a pause.
 func (p *process) wake() {
@@ -190,6 +194,9 @@ func (p *process) connect(partition int) {
 	}
 	if partition < 0 {
 		p.disconnects++
+	}
+	if partition == 0 && p.now.Sub(p.moved) > noticedCut {
+		p.returnedAt = p.now
 	}
 	p.partition, p.moved = partition, p.now
 	late := p.late

@@ -23,6 +23,7 @@ type zone struct {
 	nodes      []*node
 	queue      []*queued
 	paused     bool // the function serial has the limit 0
+	terms      int  // of all its leaders
 	usage
 }
 
@@ -35,15 +36,17 @@ type scheduler struct {
 
 // memory is what a scheduler loses when it is killed.
 type memory struct {
-	core    *zonesched.Zone
-	elector *elector
-	watcher *takeover.Machine
-	watched int                            // number of the watcher's last ActWake
-	views   map[*zone]*delivery.LeaderView // who leads, as far as it knows
-	serves  bool                           // it listens to what is for the leader
-	book    *meter.Book                    // of its term
-	callers *callers.Callers
-	async   *async.Queue
+	core        *zonesched.Zone
+	elector     *elector
+	watcher     *takeover.Machine
+	watched     int       // number of the watcher's last ActWake
+	repliedAt   time.Time // when a leader has last replied to a ping
+	missedPings int
+	views       map[*zone]*delivery.LeaderView // who leads, as far as it knows
+	serves      bool                           // it listens to what is for the leader
+	book        *meter.Book                    // of its term
+	callers     *callers.Callers
+	async       *async.Queue
 	// fetching: it reads its queue. scanned: it has done so in this term, up to the call at listed.
 	fetching, scanned bool
 	listed            int
@@ -68,10 +71,10 @@ func (s *scheduler) start() {
 	if err != nil {
 		panic(err)
 	}
-	s.up, s.upAt = true, s.now
+	s.up, s.upAt, s.returnedAt = true, s.now, s.now
 	s.memory = memory{
 		core: core, callers: callers.New(), wakes: map[string]*zonesched.Action{}, views: map[*zone]*delivery.LeaderView{},
-		watcher: takeover.New(takeover.Config{Silence: time.Second, Lease: leaseTTL, Lost: 6 * time.Second}),
+		watcher: takeover.New(takeover.Config{Name: s.name, Silence: time.Second, Lease: leaseTTL, Lost: 6 * time.Second}),
 	}
 	s.nodeLostAt = map[string]time.Time{}
 	s.async, s.silences = async.New(asyncConfig, s), map[string]*silence{}
@@ -128,6 +131,7 @@ func (s *scheduler) roleChanged(l membership.Leadership) {
 	}
 	if newTerm && l.Mine && (!s.draining || s.standsBy()) {
 		s.serves, s.ledAt = true, s.now
+		s.zone.terms++
 		s.stepCallers(&callers.Event{Kind: callers.EvLead, Epoch: l.Epoch})
 		s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: l.Epoch, Resumed: true})
 		if s.bug != ignoresIsolation {
@@ -142,7 +146,7 @@ func (s *scheduler) roleChanged(l membership.Leadership) {
 		}
 	}
 	s.sees(s.zone, view)
-	s.watch(takeover.Event{Kind: takeover.EvLeader, Leader: s.leader()})
+	s.watch(takeover.Event{Kind: takeover.EvLeader, Leader: s.leader(), Mine: l.Mine})
 }
 
 // sees tells all calls on their way to a zone who leads it.
@@ -179,6 +183,7 @@ func (s *scheduler) stepDown() {
 func (s *scheduler) wake() {
 	long := s.now.Sub(s.pausedAt) > 500*time.Millisecond
 	if long {
+		s.returnedAt = s.now
 		s.watch(takeover.Event{Kind: takeover.EvDisconnected})
 	}
 	if long && s.leads() && !s.noEtcd && !s.etcd.away {
@@ -281,7 +286,7 @@ func (s *scheduler) act(a *zonesched.Action) {
 		}
 		s.stepCallers(&callers.Event{Kind: callers.EvResponse, ID: id, Response: a.Response})
 	case zonesched.ActCancelRun:
-		ev := &nodeagent.Event{Kind: nodeagent.EvCancel, Epoch: s.core.Epoch(), ID: id}
+		ev := &nodeagent.Event{Kind: nodeagent.EvCancel, Epoch: s.core.Epoch(), ID: id, Left: a.Left}
 		s.send(&to.process, "cancel", func() { to.step(ev) })
 	case zonesched.ActAck:
 		if s.callers.Unsettled(id) || s.core.Inspect().MayKeep(a.Node, id) && s.async.MayResume(id) && s.bug != waitsForTurn {
@@ -352,7 +357,7 @@ func (s *scheduler) toLeader(z *zone, subject string, f func(*scheduler), nobody
 	}
 	there := false
 	for _, l := range z.schedulers {
-		if l.up && l.serves && (l.partition == s.partition || l.partition < 0) {
+		if l.up && l.serves && (l.partition == s.partition || l.partition < 0) && s.knowsOf(&l.process) {
 			there = true
 			s.send(&l.process, "request "+subject, func() { f(l) })
 		}

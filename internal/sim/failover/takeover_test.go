@@ -7,7 +7,11 @@ import (
 
 // watch gives the takeover machine an event.
 func (s *scheduler) watch(ev takeover.Event) {
-	for _, a := range s.watcher.Step(s.now, ev, nil) {
+	actions := s.watcher.Step(s.now, ev, nil)
+	if s.watcher.MissesPings(s.now) && s.bug != trustsSilence {
+		s.missedPings++
+	}
+	for _, a := range actions {
 		switch a.Kind {
 		case takeover.ActWake:
 			s.watched++
@@ -24,17 +28,25 @@ func (s *scheduler) watch(ev takeover.Event) {
 		case takeover.ActProbe:
 			response, nobody := takeover.Event{Kind: takeover.EvReply, Leader: s.leader()}, takeover.EvNoResponders
 			s.toLeader(s.zone, "query", func(l *scheduler) {
-				l.send(&s.process, "reply", func() { s.watch(response) })
+				l.send(&s.process, "reply", func() {
+					s.repliedAt = s.now
+					s.watch(response)
+				})
 			}, func() { s.watch(takeover.Event{Kind: nobody, Leader: response.Leader}) })
 		case takeover.ActAsk:
 			s.hello("", &wire.Hello{Epoch: s.views[s.zone].Epoch, Leader: s.views[s.zone].Leader, Check: true})
 		case takeover.ActCount:
 			ev := takeover.Event{Kind: takeover.EvNodes}
-			if ev.Reported, ev.Known = s.core.Inspect().Reported(a.Alive, a.Asked); s.bug == actsUnreached {
+			if ev.Reported, ev.WithoutHello, ev.Known = s.core.Inspect().Reported(a.Alive, a.Asked); s.bug == actsUnreached {
 				ev.Reported, ev.Known = 1, 1
 			}
 			s.in(0, func() { s.watch(ev) })
+			if s.bug != deposesAtReturn || 2*ev.Reported <= ev.Known {
+				break
+			}
+			fallthrough
 		case takeover.ActRevoke:
+			s.checkDoubt()
 			revoked := false
 			s.elector.depose(s.views[s.zone].Epoch, func() {
 				if !revoked {
@@ -48,16 +60,9 @@ func (s *scheduler) watch(ev takeover.Event) {
 
 // mayDepose checks that a standby replaces a leader only if it reaches more nodes itself.
 func (s *scheduler) mayDepose(leader *scheduler) {
-	reached := func(by *scheduler) (n int) {
-		for _, o := range s.zone.nodes {
-			if o.up && !o.paused && o.partition == by.partition && by.partition >= 0 {
-				n++
-			}
-		}
-		return n
-	}
 	late := s.now.Sub(s.moved) < 2*s.slow // nodes' reports may still have been on their way when it was cut off
-	if leader.up && !leader.paused && reached(s) == 0 && reached(leader) > 0 && !late {
+	late = late || s.routeReturns.After(s.now) // or they arrive although nothing reaches the nodes
+	if leader.up && !leader.paused && s.reachedNodes() == 0 && leader.reachedNodes() > 0 && !late {
 		s.violated("", "%s reaches no node, and replaces the leader %s, which reaches them", s.name, leader.name)
 	}
 }

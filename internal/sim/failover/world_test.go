@@ -23,6 +23,7 @@ type world struct {
 	queue     queue
 	seq       int
 	last      map[string]time.Time // when the last message arrives, by its way
+	broken    map[way]time.Time    // when the sender's server notices that
 	etcd      etcd
 	slow      time.Duration // longest latency
 	kinds     []fault       // of faults in this run

@@ -56,7 +56,8 @@ type Lifecycle interface {
 	Closing() bool
 }
 
-// Deps are what a Manager uses of its scheduler. Those from Async on are as in zoned.Deps; Cuts is not nil.
+// Deps are what a Manager uses of its scheduler. Those from Async on are as in zoned.Deps; Cuts is not nil,
+// and also grows while the leader misses pings.
 type Deps struct {
 	Tasks     *tasks.Group
 	Conn      *messaging.Conn
