@@ -20,11 +20,11 @@ func TestAsyncWindow(t *testing.T) {
 		b.node("n", c.slots, 1)
 		b.invoke("runs", "f")
 		b.invoke("waits", "f")
-		waiting, window := b.view().AsyncWindow([]string{"gone", "runs", "waits"}, c.runMs)
+		waiting, window := b.view().AsyncWindow([]string{"gone", "runs", "waits"}, c.runMs, maxAside)
 		if !slices.Equal(waiting, []string{"waits"}) || (window > 0) != c.open {
 			t.Errorf("%s: %v wait, and the window is %d", c.name, waiting, window)
 		}
-		if _, window := b.view().AsyncWindow([]string{"runs"}, c.runMs); window < 1 {
+		if _, window := b.view().AsyncWindow([]string{"runs"}, c.runMs, maxAside); window < 1 {
 			t.Errorf("%s: others' waiting calls close the window", c.name)
 		}
 	}

@@ -108,12 +108,7 @@ func (qu *queue) enlist(now time.Time, c *call) bool {
 }
 
 // asideUntil is when a job that was set aside expires, or returns to the queue on disk.
-func (c *call) asideUntil(now time.Time) time.Time {
-	if until := now.Add(maxAsideWait); c.hard.IsZero() || until.Before(c.hard) {
-		return until
-	}
-	return c.hard
-}
+func (c *call) asideUntil(now time.Time) time.Time { return earliest(now.Add(maxAsideWait), c.expires) }
 
 // setAside moves a job from the queue to a place among those that are set aside, and cancels its timer.
 func (qu *queue) setAside(now time.Time, c *call, at int) {
@@ -200,9 +195,8 @@ func (b *backlog) oldest(yield func(*call) bool) {
 }
 
 func (n *node) mayInherit(now time.Time, c *call) bool {
-	isInTime := c.hard.IsZero() || now.Before(c.hard)
 	waitsForInputs := c.delayed && n.missing(c, 0) > 0
-	return isInTime && !waitsForInputs && c.lacks.objects == 0 && !n.fleet.term.Knows(c.inv.ID)
+	return !c.hasExpired(now) && !waitsForInputs && c.lacks.objects == 0 && !n.fleet.term.Knows(c.inv.ID)
 }
 
 // passOn puts next into the place of w. If both are jobs, their backlog has had its turn, and w begins its wait again.

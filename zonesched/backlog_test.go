@@ -9,6 +9,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/nodeagent"
 )
 
 // batch has one sandbox, and a backlog on disk that the zone gets as its window allows.
@@ -27,7 +28,7 @@ func newBatch(t *testing.T, keys []string) *batch {
 
 func (b *batch) deliver() {
 	for ; len(b.keys) > 0; b.keys = b.keys[1:] {
-		waiting, window := b.view().AsyncWindow(b.delivered, 500)
+		waiting, window := b.view().AsyncWindow(b.delivered, 500, maxAside)
 		b.delivered = waiting
 		if window <= 0 {
 			return
@@ -160,7 +161,7 @@ func TestOnlyABackloggedReceiverPacesJobs(t *testing.T) {
 			From: "core", To: "z", Epoch: api.Epoch{Generation: 1}, TTLMs: 1000, Backlogged: []uint64{api.Hash(function)},
 		}})
 		w.invoke("job", "f", func(inv *api.Invocation) { inv.Async = true })
-		if _, window := w.view().AsyncWindow([]string{"job"}, 1000); (window > 0) != wantOpen {
+		if _, window := w.view().AsyncWindow([]string{"job"}, 1000, maxAside); (window > 0) != wantOpen {
 			t.Errorf("beside a backlog of %s, the window is %d", function, window)
 		}
 		if find(w.invoke("live", "f"), ActForward, "live") == nil {
@@ -168,7 +169,7 @@ func TestOnlyABackloggedReceiverPacesJobs(t *testing.T) {
 		}
 		w.redeploy(false, func(f *api.Function) { f.Sites = []string{"core", "idle"} })
 		w.step(&Event{Kind: EvGrant, Grant: &wire.Grant{From: "idle", To: "z", Epoch: api.Epoch{Generation: 1}, TTLMs: 1000}})
-		if _, window := w.view().AsyncWindow([]string{"job"}, 1000); window <= 0 {
+		if _, window := w.view().AsyncWindow([]string{"job"}, 1000, maxAside); window <= 0 {
 			t.Error("one slow zone stops the jobs for another")
 		}
 	}
@@ -182,6 +183,33 @@ func TestJobsThatAreSetAsideGetTheirResponse(t *testing.T) {
 		b.toZone(&ev)
 		if b.view().InProgress() > 1 || len(b.z.queue.backlogs) > 0 {
 			t.Errorf("%v: %d calls remain", ev.Kind, b.view().InProgress())
+		}
+	}
+}
+
+func TestJobExpiresWhereverItWaits(t *testing.T) {
+	for name, limits := range map[string]map[string]int{"queue and backlog": nil, "concurrency limit": {"t/f": 1}} {
+		w := newWired(t, 1, 1, nil)
+		w.call("")
+		w.toZone(&Event{Kind: EvFunctions, Functions: []api.Function{*w.z.fleet.fns["t/f"].spec}, MaxRunning: limits})
+		w.after(w.z.cfg.NodeTimeout) // a new leader cannot count the running calls yet
+		w.toNode("n0", nodeagent.Event{Kind: nodeagent.EvTick})
+		timers := map[string]Action{}
+		for i := range 20 {
+			id := fmt.Sprint("job", i)
+			w.toZone(&Event{Kind: EvArrive, Call: &api.Invocation{
+				ID: id, Tenant: "t", Function: "f", Affinity: id, Async: true, StartWithinMs: 500,
+			}})
+			timers[id] = *find(w.acts, ActWake, id)
+		}
+		w.after(500 * time.Millisecond)
+		for _, id := range sortedKeys(timers) {
+			if c := w.z.calls[id]; c != nil && !timers[id].At.After(w.now) {
+				w.toZone(&Event{Kind: EvWake, ID: id, Gen: c.gen})
+			}
+		}
+		if left := sortedKeys(w.z.calls); !slices.Equal(left, []string{"job0"}) || w.stops > 0 {
+			t.Errorf("%s: %q are left, want only the running job; %d stops", name, left, w.stops)
 		}
 	}
 }

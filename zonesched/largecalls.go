@@ -147,8 +147,7 @@ func (z *Zone) offerCleared(now time.Time, n *node, out []Action) (still bool, _
 		z.queue.stopClearing(now)
 		return false, out
 	}
-	if n.free() <= 0 || now.Before(n.health.avoidUntil) || !n.fitsMemory(c.fn) || !c.hard.IsZero() &&
-		!now.Before(c.hard) {
+	if n.free() <= 0 || now.Before(n.health.avoidUntil) || !n.fitsMemory(c.fn) || c.hasExpired(now) {
 		return true, out
 	}
 	if z.pricer.offer(now, n, c) == nil {

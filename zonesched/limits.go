@@ -214,12 +214,10 @@ func (z *Zone) hold(now time.Time, c *call, l *limit, out []Action) []Action {
 func (c *call) heldUntil() time.Time {
 	until := c.arrived.Add(maxWait)
 	switch {
-	case c.hard.IsZero() && !c.inv.Async:
-		return c.arrived.Add(c.fn.spec.Timeout)
-	case c.hard.IsZero():
-		return until
 	case c.inv.Async: // it would only return from its queue
-		return slices.MinFunc([]time.Time{until, c.hard}, time.Time.Compare)
+		return earliest(until, c.expires)
+	case c.hard.IsZero():
+		return c.arrived.Add(c.fn.spec.Timeout)
 	}
 	return slices.MinFunc([]time.Time{until, c.hard.Add(-duration(c.takesMs()))}, time.Time.Compare)
 }

@@ -40,10 +40,7 @@ func (g *grantIn) wakeHeld(now time.Time, c *call) Action {
 	if c.mustLeave {
 		at = now.Add(time.Second)
 	}
-	if !c.hard.IsZero() && c.hard.Before(at) {
-		at = c.hard
-	}
-	return c.wakeAt(at)
+	return c.wakeAt(earliest(at, c.expires))
 }
 
 // release takes a call out of the outbox, if it is there.
@@ -112,7 +109,10 @@ func (pe *peers) ping(now time.Time, out []Action) []Action {
 // while the zone is reachable.
 func (z *Zone) recall(now time.Time, c *call, out []Action) []Action {
 	g := c.departure.to
-	if !c.hard.IsZero() && !now.Before(c.hard) || now.Sub(c.arrived) > maxWait {
+	if c.hasExpired(now) {
+		return z.failExpired(now, c, "the call waited for the link to zone "+g.from, out)
+	}
+	if now.Sub(c.arrived) > maxWait {
 		return z.fail(now, c, api.CodeDeadline, "the call timed out while it waited for the link to zone "+g.from, out)
 	}
 	if c.mustLeave && g.grantedAt(now.Add(-grantGrace)) {

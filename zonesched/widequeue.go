@@ -89,7 +89,7 @@ func (qu *queue) renewFavored(now time.Time) {
 // mayRest reports whether a waiting call can ignore its timer. That only guards against lost events, and the decision
 // would find no free slot. Capacity in other zones is offered to the oldest calls without timers, see offerRemote.
 func (qu *queue) mayRest(now time.Time, c *call) bool {
-	expires := !c.hard.IsZero() && !now.Before(c.hard) || now.Sub(c.arrived) >= maxWait/2
+	expires := c.hasExpired(now) || now.Sub(c.arrived) >= maxWait/2
 	full := len(qu.waiting) > restFrom && qu.totals.free == 0
 	return full && !c.delayed && !expires
 }
@@ -100,8 +100,5 @@ const restFrom = fitScan
 // rest sets the next timer of such a call.
 func (c *call) rest(now time.Time) Action {
 	at := now.Add(max(now.Sub(c.arrived), queueTimerMs*time.Millisecond))
-	if !c.hard.IsZero() && c.hard.Before(at) {
-		at = c.hard
-	}
-	return c.wakeAt(at)
+	return c.wakeAt(earliest(at, c.expires))
 }

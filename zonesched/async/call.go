@@ -270,11 +270,10 @@ func (q *Queue) loaded(now time.Time, c *call, ev *Event) {
 		q.forget(c)
 	case ev.Record.Response != nil:
 		q.finish(now, c, ev.Record)
-	case facts.Expired():
-		q.expire(now, c, fmt.Sprintf("the call exceeded its maximum age of %v",
-			time.Duration(f.Async.MaxAgeMs)*time.Millisecond))
-	case c.budget > 0 && facts.Age >= c.budget:
-		q.expire(now, c, "the deadline passed while the call was queued")
+	case whyTooLate(facts) != "" && !q.startedBefore(c):
+		q.expire(now, c, whyTooLate(facts))
+	case whyTooLate(facts) != "" && c.state != starting: // it runs already, so it only needs its result
+		q.start(now, c)
 	case c.state != starting:
 		if q.requeue(now, c); c.state == waiting && c.pos == 0 && f.admitted > 0 {
 			c.msg, c.prefetchedAt = ev.Message, now
@@ -283,6 +282,17 @@ func (q *Queue) loaded(now time.Time, c *call, ev *Event) {
 		q.admit(c, false)
 		q.requeue(now, c)
 	}
+}
+
+// whyTooLate says why a call may not start any more, or returns "".
+func whyTooLate(facts *followup.Call) string {
+	switch {
+	case facts.Expired():
+		return fmt.Sprintf("the call exceeded its maximum age of %v", time.Duration(facts.Policy.MaxAgeMs)*time.Millisecond)
+	case facts.Budget > 0 && facts.Age >= facts.Budget:
+		return "the deadline passed while the call was queued"
+	}
+	return ""
 }
 
 // renewBackoff plans the next lookup of a call with a backoff, which would otherwise expire like a record.
@@ -323,6 +333,9 @@ func (c *call) nextAttempt(now time.Time) *api.Invocation {
 	}
 	if c.budget > 0 {
 		inv.BudgetMs = max((c.budget - c.age(now)).Milliseconds(), 1)
+	}
+	if maxAgeMs := c.fn.Async.MaxAgeMs; maxAgeMs > 0 {
+		inv.StartWithinMs = max(maxAgeMs-c.age(now).Milliseconds(), 0) + 1
 	}
 	return inv
 }

@@ -40,3 +40,24 @@ func TestAnyCallMayResumeUntilTheQueueIsScanned(t *testing.T) {
 		t.Errorf("an unknown call: %v, then %v; a queued one: %v", before, b.MayResume("other"), b.MayResume("queued"))
 	}
 }
+
+func TestMaximumAgeLimitsOnlyTheStart(t *testing.T) {
+	b := newBed(t, 8)
+	b.settings["t/f"] = Settings{Controls: api.Controls{Async: api.AsyncPolicy{MaxAgeMs: 5000}}}
+	b.accept("t/f", "runs", "waits")
+	if got := b.runs["waits"].Attempt; got.StartWithinMs != 5001 || got.BudgetMs != 0 {
+		t.Errorf("the zone gets %+v", got)
+	}
+	b.now = b.now.Add(6 * time.Second)
+	b.respond("waits", wire.Response{Code: api.CodeOverloaded, Rejected: true, RetryMs: 1000})
+	if a := b.records["waits"].Response; a == nil || a.Code != api.CodeDeadline {
+		t.Errorf("the call that the zone has returned has the record %+v", a)
+	}
+	b.onNodes = []string{"runs"}
+	b.failOver(8)
+	b.wait(time.Second)
+	b.respond("runs", wire.Response{})
+	if a := b.records["runs"].Response; a == nil || a.Code != api.CodeOK {
+		t.Errorf("the call that ran across a failover has the record %+v", a)
+	}
+}

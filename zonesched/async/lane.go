@@ -10,6 +10,9 @@ const (
 	unknownRunMs = 1000
 	// runWeight is the weight of the last call in lane.runMs.
 	runWeight = 0.1
+	// asidePart: the jobs that wait in the zone for a sandbox with their data take at most this part of the calls in
+	// progress. Otherwise a few backlogs would leave no slot to functions that could run.
+	asidePart = 4
 	// classes are the priorities 1-3, 4-6 and 7-9. A call without a priority is in the class of defaultPriority.
 	classes, defaultPriority = 3, 5
 )
@@ -17,7 +20,7 @@ const (
 // Pacer is a Zone that takes a backlog only as fast as it starts the calls. Its shell must send EvDelivered.
 type Pacer interface {
 	// AsyncWindow is that of zonesched.Inspector. The window is positive if no attempt waits.
-	AsyncWindow(attempts []string, runMs float64) (waiting []string, window int)
+	AsyncWindow(attempts []string, runMs float64, allAside int) (waiting []string, window int)
 }
 
 // lane has a function's calls of one priority class. Each is paced by itself, so that the zone can order the classes.
@@ -51,7 +54,8 @@ func (q *Queue) pace(f *function) {
 			l.delivered, l.window = nil, math.MaxInt
 			continue
 		}
-		l.delivered, l.window = zone.AsyncWindow(l.delivered, max(cmp.Or(l.runMs, unknownRunMs), 1))
+		runMs := max(cmp.Or(l.runMs, unknownRunMs), 1)
+		l.delivered, l.window = zone.AsyncWindow(l.delivered, runMs, q.limit()/asidePart)
 		if len(l.delivered) == 0 { // the zone keeps up, so the calls in progress grow by half with each load
 			l.window += (f.running - len(f.starting)) / 2
 		}

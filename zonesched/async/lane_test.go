@@ -10,7 +10,7 @@ import (
 )
 
 // AsyncWindow plays a zone in which two calls of a lane may wait.
-func (b *bed) AsyncWindow(attempts []string, _ float64) (waiting []string, window int) {
+func (b *bed) AsyncWindow(attempts []string, _ float64, _ int) (waiting []string, window int) {
 	if b.waits == nil {
 		return nil, 1 << 20
 	}

@@ -58,6 +58,9 @@ func (q *Queue) responded(now time.Time, c *call, a *wire.Response, catalogStale
 	case !Requeues(a):
 		q.store(now, c, a)
 		return
+	case a.Rejected && !a.Moved && q.facts(now, c).Expired(): // a pause would let the next calls expire too
+		q.expire(now, c, whyTooLate(q.facts(now, c)))
+		return
 	case lost(a) && c.lost >= minLostAttempts && age > q.cfg.GiveUp:
 		last := *a // a copy, since other callers may share the response
 		last.Message = fmt.Sprintf("given up %v after it was accepted, and after at least %d attempts: %s",

@@ -246,6 +246,9 @@ func (c *Delivery) remaining(now time.Time) *api.Invocation {
 	if call.BudgetMs > 0 {
 		call.BudgetMs = max(call.BudgetMs-gone.Milliseconds(), 1)
 	}
+	if call.StartWithinMs > 0 {
+		call.StartWithinMs = max(call.StartWithinMs-gone.Milliseconds(), 1)
+	}
 	return &call
 }
 

@@ -64,6 +64,7 @@ type Machine struct {
 	old        string             // the last leader that was replaced because of silence
 	replacedAt time.Time
 	joined     time.Time // when the others should have reconnected after the last EvDisconnected
+	isResuming bool      // no probe has followed the last EvDisconnected, so a reply is from before it
 	doubt      doubt
 	watch      // is reset for each leader
 }
@@ -103,6 +104,7 @@ func (m *Machine) Step(now time.Time, ev Event, out []Action) []Action {
 	switch {
 	case ev.Kind == EvDisconnected:
 		m.joined = now.Add(reconnectGrace)
+		m.isResuming = true
 		m.doubt.noteCutOff()
 	case ev.Kind == EvLeader && ev.Mine:
 		m.doubt = doubt{hasLed: true}
@@ -127,6 +129,7 @@ func (m *Machine) Step(now time.Time, ev Event, out []Action) []Action {
 	switch ev.Kind {
 	case EvLeader, EvWake:
 		m.missedProbes++
+		m.isResuming = false
 		out = append(out, Action{Kind: ActWake, At: now.Add(probeInterval)}, Action{Kind: ActProbe})
 		if m.silentFor() > m.allowed(m.leader, now) {
 			out = m.check(now, out)
@@ -136,7 +139,9 @@ func (m *Machine) Step(now time.Time, ev Event, out []Action) []Action {
 		out = append(out, Action{Kind: ActWake, At: now.Add(probeInterval)})
 	case EvReply:
 		m.hadReply = true
-		m.doubt = doubt{}
+		if !m.isResuming {
+			m.doubt = doubt{}
+		}
 		m.watch = watch{leader: m.leader, alive: now, from: now}
 	case EvNoResponders:
 		out = m.nobody(now, out)

@@ -244,13 +244,14 @@ func TestWhenAStandbyInDoubtRevokes(t *testing.T) {
 		withoutHello int
 		want         time.Duration // to the second
 	}{
-		"the leader has replied":     {before: []Event{follow, cut, reply}, want: 10 * time.Second},
-		"it has just started":        {before: []Event{follow}, want: 10*time.Second + RouteGrace},
-		"it was cut off":             {before: []Event{follow, reply, cut}, want: 10*time.Second + RouteGrace},
-		"its earlier process leads":  {name: "a", before: []Event{follow}, want: 10 * time.Second},
-		"it was deposed":             {before: []Event{lead, follow}, want: never},
-		"its successor has replied":  {before: []Event{lead, follow, reply}, want: 10 * time.Second},
-		"its successor reaches none": {before: []Event{lead, follow}, withoutHello: 2, want: 10*time.Second + RouteGrace},
+		"the leader has replied":      {before: []Event{follow, cut, {Kind: EvWake}, reply}, want: 10 * time.Second},
+		"a reply from before a pause": {before: []Event{follow, cut, reply}, want: 10*time.Second + RouteGrace},
+		"it has just started":         {before: []Event{follow}, want: 10*time.Second + RouteGrace},
+		"it was cut off":              {before: []Event{follow, reply, cut}, want: 10*time.Second + RouteGrace},
+		"its earlier process leads":   {name: "a", before: []Event{follow}, want: 10 * time.Second},
+		"it was deposed":              {before: []Event{lead, follow}, want: never},
+		"its successor has replied":   {before: []Event{lead, follow, reply}, want: 10 * time.Second},
+		"its successor reaches none":  {before: []Event{lead, follow}, withoutHello: 2, want: 10*time.Second + RouteGrace},
 	} {
 		cfg, start := config(), time.Unix(1e9, 0)
 		cfg.Name = c.name

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,6 +34,8 @@ const (
 	neverRelists         // a scheduler does not ask for the sandboxes that it has missed
 	trustsSilence        // gateways ignore missed pings, and nodes name no forgotten calls
 	deposesAtReturn      // a standby revokes a lease as soon as it reaches most nodes
+	ignoresAge           // a job waits in the zone without its maximum age
+	setsAllAside         // backlogs may fill all slots of the queue
 	releasesAtOnce       // a source does not wait for the calls of its earlier consumers
 	ignoresForwarded     // it waits only for those in its own zone
 	batchMoves           // a batch resumes at the next leader, like other calls
@@ -70,6 +73,7 @@ const (
 	oneLateRoute   // of a standby
 	// These are the events of an ordinary day, see ordinaryDay.
 	silentServer
+	backlogs // see buildBacklogs
 	reconnectStorm
 	restartLeaders
 	silentLeader
@@ -100,6 +104,9 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 	zones := 1 + int(seed%2)
 	w.slow = w.between(10*time.Millisecond, 400*time.Millisecond)
 	w.pace = w.between(50*time.Millisecond, 100*time.Millisecond) / time.Duration(zones)
+	if w.kinds[0] == backlogs { // so that slots stay idle
+		w.pace = time.Second
+	}
 	for i := range zones {
 		z := &zone{name: string(rune('a' + i))}
 		w.zones = append(w.zones, z)
@@ -186,12 +193,18 @@ func (w *world) functions() (fs []api.Function) {
 	if w.topic != nil {
 		names = append(names, eventSource.Function)
 	}
+	if w.kinds[0] == backlogs {
+		names = append(names, backlogged...)
+	}
 	for i, name := range names {
 		fs = append(fs, api.Function{
 			Tenant: "t", Name: name, Version: 1, Runtime: api.RuntimeProcess, Artifact: fmt.Sprintf("%064d", i),
 			ArtifactBytes: 1 << 10, MemoryMB: 128, Timeout: time.Minute,
 		})
-		if w.flawless && name == "long" { // so that many calls are forwarded
+		if slices.Contains(backlogged, name) {
+			fs[i].Needs.Tags = []string{busyTag}
+		}
+		if w.flawless && name == "long" || fs[i].Needs.Tags != nil { // so that many calls are forwarded
 			fs[i].Sites = []string{w.zones[len(w.zones)-1].name}
 		}
 	}
@@ -348,6 +361,8 @@ func TestPlantedBugs(t *testing.T) {
 		{"sandboxes that a scheduler has missed", neverRelists, nil},
 		{"a response that a broken route has lost", trustsSilence, []fault{oneBrokenRoute}},
 		{"a standby that deposes at its return", deposesAtReturn, []fault{oneLateRoute}},
+		{"a job that starts after its age", ignoresAge, []fault{backlogs}},
+		{"backlogs that block other jobs", setsAllAside, []fault{backlogs}},
 		{"lanes that are released at once", releasesAtOnce, []fault{kill}},
 		{"a forwarded batch that nobody waits for", ignoresForwarded, []fault{kill}},
 		{"a batch that resumes at the next leader", batchMoves, []fault{split}},

@@ -141,12 +141,13 @@ type call struct {
 	began time.Time
 	runs  []*run
 	// delayed: a leader that was disconnected has sent it. It may have tried several nodes, which then get it together.
-	delayed  bool
-	response *wire.Response // the last one
-	queued   *queued        // nil unless it is the first attempt of an asynchronous call
-	batch    *sentBatch     // nil unless it is a call of the source
-	fails    bool           // in the function
-	once     bool           // no fault permits a second run
+	delayed    bool
+	response   *wire.Response // the last one
+	queued     *queued        // nil unless it is the first attempt of an asynchronous call
+	batch      *sentBatch     // nil unless it is a call of the source
+	dispatched bool           // see checkAge
+	fails      bool           // in the function
+	once       bool           // no fault permits a second run
 	// The rest is zero for ordinary calls.
 	takes    time.Duration // its run time
 	gateway  *scheduler    // of its first attempt
@@ -220,7 +221,7 @@ func (w *world) ran(m *wire.Run, r *run) {
 	}
 	for _, e := range c.runs {
 		retryable := c.keyed || c.async
-		excused := unnoticed(m, e, c) || wasForwardedLate(m, e, r, c)
+		excused := unnoticed(m, e, c) || wasForwardedLate(e, r, c)
 		if retryable {
 			excused = !c.once && (c.delayed || mayRepeat(m, e, r, c.began) || bothZonesFailed(e, r, c.began))
 		}
@@ -243,13 +244,17 @@ func unnoticed(m *wire.Run, e *run, c *call) bool {
 	})
 }
 
-// wasForwardedLate reports whether r may come from a leader of the call's zone that does not know of its successor. The
-// other zone rejects such calls, unless its own leader has changed since that successor has asked it.
-func wasForwardedLate(m *wire.Run, e, r *run, c *call) bool {
-	isUninformed := func(s *scheduler) bool { return s.etcdLostAt.After(c.began) && s.cutSince(c.began) }
-	isNewSender := func(s *scheduler) bool { return s.core.Epoch() == m.Epoch && s.ledAt.After(e.began) }
-	return e.on.zone == c.zone && r.on.zone != c.zone && slices.ContainsFunc(r.on.zone.schedulers, isNewSender) &&
-		slices.ContainsFunc(c.zone.schedulers, isUninformed)
+// wasForwardedLate reports whether e or r may come from a leader of the call's zone that did not know of its successor.
+// The other zone rejects such calls, unless its own leader has changed since that successor has asked it.
+func wasForwardedLate(e, r *run, c *call) bool {
+	other := e.on.zone
+	if other == c.zone {
+		other = r.on.zone
+	}
+	return e.on.zone != r.on.zone && slices.ContainsFunc(c.zone.schedulers, func(s *scheduler) bool {
+		hasLedSince := func(l *scheduler) bool { return l.ledAt.After(s.etcdLostAt) }
+		return !s.etcdLostAt.IsZero() && s.cutSince(c.began) && slices.ContainsFunc(other.schedulers, hasLedSince)
+	})
 }
 
 // bothZonesFailed reports whether e and r are in two zones whose leaders have both had a fault. One may then not reply

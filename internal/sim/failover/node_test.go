@@ -36,6 +36,9 @@ const slots = 2
 func (n *node) start() {
 	cfg := nodeagent.DefaultConfig()
 	cfg.Zone, cfg.Name, cfg.Slots, cfg.MemoryMB = n.zone.name, n.name, slots, 1024
+	if n == n.zone.nodes[0] {
+		cfg.Tags = []string{busyTag}
+	}
 	core, err := nodeagent.New(cfg, uint64(n.life+1), n.epoch)
 	if err != nil {
 		panic(err)
@@ -92,6 +95,8 @@ func (n *node) act(a *nodeagent.Action) {
 			n.violated("", "%s goes back from epoch %v to %v", n.name, n.epoch, a.Epoch)
 		}
 		n.epoch = a.Epoch
+	case nodeagent.ActFetch:
+		later(10*time.Millisecond, nodeagent.Event{Kind: nodeagent.EvFetched, Key: a.Key})
 	case nodeagent.ActFetchArtifact:
 		later(5*time.Millisecond, nodeagent.Event{Kind: nodeagent.EvArtifact, Digest: a.Digest})
 	case nodeagent.ActPrepare:
@@ -152,7 +157,7 @@ func (n *node) runTime(function string) time.Duration {
 	if function == eventSource.Function && n.rng.IntN(10) == 0 {
 		return n.between(1, 4*time.Second)
 	}
-	return n.between(1, 2*runTimes[function])
+	return n.between(1, 2*cmp.Or(runTimes[function], runTimes["long"]))
 }
 
 func (n *node) ended(id string, box uint64, o api.Outcome) {

@@ -15,6 +15,8 @@ func (w *world) ordinaryDay(event fault) {
 	case silentServer:
 		w.silenceServer(func() time.Duration { return w.between(750*time.Millisecond, 1500*time.Millisecond) })
 		w.after(w.between(4*time.Second, 6*time.Second), w.fail)
+	case backlogs:
+		w.buildBacklogs()
 	case reconnectStorm: // the nodes return one after the other, the last one long after node_timeout
 		for _, z := range w.zones {
 			for i, n := range z.nodes {

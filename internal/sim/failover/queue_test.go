@@ -2,6 +2,7 @@ package failover
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -25,11 +26,14 @@ type queued struct {
 // serial is a function with a concurrency limit of 1, and only asynchronous calls.
 const serial = "serial"
 
-var asyncConfig = async.Config{MaxRunning: 16, Keep: time.Hour, ReportTimeout: 5 * time.Second, GiveUp: time.Hour}
+var asyncConfig = async.Config{
+	MaxRunning: 48, Auto: true, Keep: time.Hour, ReportTimeout: 5 * time.Second, GiveUp: time.Hour,
+}
 
 // Settings implements async.Zone.
 func (s *scheduler) Settings(function string) (settings async.Settings) {
 	settings.Async = api.AsyncPolicy{Retries: 1, RetryDelayMs: 300}
+	settings.Async.MaxAgeMs = maxAges[strings.TrimPrefix(function, "t/")].Milliseconds()
 	if function == "t/"+serial {
 		settings.MaxRunning = new(s.zone.serialLimit())
 	}
@@ -51,6 +55,7 @@ func (w *world) accept(c *call) {
 		Seq: uint64(len(z.queue) + 1), Accepted: w.now,
 		Call: &api.Invocation{ID: c.name, Tenant: "t", Function: c.fn, Async: true},
 	}}
+	w.describeJob(c.queued.Call)
 	z.queue = append(z.queue, c.queued)
 	switch w.rng.IntN(10) {
 	case 0:
@@ -80,8 +85,12 @@ func (w *world) createRecord(q *queued, a *wire.Response) (created bool) {
 	}
 	q.record, q.call.response = async.Record{Response: a, Written: w.now}, a
 	w.note(q.call.name, "its record is %q %s", a.Code, a.Message)
-	switch {
+	switch maxAge := maxAges[q.call.fn]; {
 	case a.Code == api.CodeCanceled:
+	case a.Code != api.CodeOK && maxAge > 0 && w.now.Sub(q.Accepted) > maxAge-time.Second: // also too late for a retry
+		if w.flawless && a.Code == api.CodeDeadline && len(q.call.runs) > 0 && !q.call.fails {
+			w.violated(q.call.name, "the call has expired, although it has run")
+		}
 	case len(q.call.runs) == 0:
 		w.violated(q.call.name, "the call has a record, but has not run")
 	case a.Code != api.CodeOK:
@@ -146,7 +155,15 @@ func (s *scheduler) readQueue() {
 
 // stepQueue gives package async an event.
 func (s *scheduler) stepQueue(ev *async.Event) {
-	for _, a := range s.async.Step(s.now, ev, nil) {
+	actions := s.async.Step(s.now, ev, nil)
+	defer func() {
+		for _, a := range actions {
+			if a.Kind == async.ActRun {
+				s.stepQueue(&async.Event{Kind: async.EvDelivered, Op: a.Op})
+			}
+		}
+	}()
+	for _, a := range actions {
 		s.note(a.Op.ID, "%s: %v", s.name, &a)
 		switch a.Kind {
 		case async.ActLoad, async.ActSave, async.ActFinish:
@@ -155,6 +172,9 @@ func (s *scheduler) stepQueue(ev *async.Event) {
 				s.in(s.latency()+s.between(0, 5*time.Millisecond), func() { s.stepQueue(done) })
 			})
 		case async.ActRun:
+			if s.bug == ignoresAge {
+				a.Attempt.StartWithinMs = 0
+			}
 			s.arrive(&callers.Arrival{Call: a.Attempt, Async: true, Respond: func(response *wire.Response) {
 				s.stepQueue(&async.Event{Kind: async.EvResponse, Op: a.Op, Response: response})
 			}})

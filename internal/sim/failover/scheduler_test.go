@@ -267,6 +267,7 @@ func (s *scheduler) act(a *zonesched.Action) {
 			c.delayed = true
 		}
 		s.checkRetry(m, to)
+		s.checkAge(m)
 		s.send(&to.process, "run", func() { to.onRun(m) })
 	case zonesched.ActWake:
 		s.wakes[id] = a

@@ -60,7 +60,7 @@ func (s *scheduler) watch(ev takeover.Event) {
 
 // mayDepose checks that a standby replaces a leader only if it reaches more nodes itself.
 func (s *scheduler) mayDepose(leader *scheduler) {
-	late := s.now.Sub(s.moved) < 2*s.slow // nodes' reports may still have been on their way when it was cut off
+	late := s.now.Sub(s.moved) < 2*s.slow      // nodes' reports may still have been on their way when it was cut off
 	late = late || s.routeReturns.After(s.now) // or they arrive although nothing reaches the nodes
 	if leader.up && !leader.paused && s.reachedNodes() == 0 && leader.reachedNodes() > 0 && !late {
 		s.violated("", "%s reaches no node, and replaces the leader %s, which reaches them", s.name, leader.name)

@@ -133,11 +133,11 @@ func (r *asyncRunner) AsyncCapacity() int {
 }
 
 // AsyncWindow implements async.Pacer.
-func (r *asyncRunner) AsyncWindow(attempts []string, runMs float64) (waiting []string, window int) {
+func (r *asyncRunner) AsyncWindow(attempts []string, runMs float64, allAside int) (waiting []string, window int) {
 	if r.Deps.AsyncWindow == nil {
 		return nil, math.MaxInt16
 	}
-	return r.Deps.AsyncWindow(attempts, runMs)
+	return r.Deps.AsyncWindow(attempts, runMs, allAside)
 }
 
 // step gives the core an event, and carries out its actions.

@@ -72,7 +72,7 @@ type Deps struct {
 	// AsyncCapacity is that of zonesched.Inspector, and is called on the loop. It may be nil.
 	AsyncCapacity func() int
 	// AsyncWindow is that of zonesched.Inspector, and is called on the loop. It may be nil.
-	AsyncWindow func(attempts []string, runMs float64) (waiting []string, window int)
+	AsyncWindow func(attempts []string, runMs float64, allAside int) (waiting []string, window int)
 	// Send is Conn.Send for responses and cached results, which must keep their order with the loop's other messages. It
 	// may be nil.
 	Send func(subject string, message any)
