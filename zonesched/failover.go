@@ -167,7 +167,7 @@ func (z *Zone) unpark(now time.Time, c *call, out []Action) []Action {
 	if !ok {
 		return out
 	}
-	if a := z.lostResult(now, c); a != nil {
+	if a := c.lostResult(now, &z.term, &z.peers); a != nil {
 		return z.respond(now, c, a, out)
 	}
 	out = z.joinInherited(now, c, out)
@@ -195,20 +195,20 @@ func (c *call) once() bool { return c.resumed && !c.inv.Retryable() }
 
 // inDoubt reports whether a call may have run, must not run twice, and nobody can tell: no node knows it, but not all
 // nodes have said so, or its result may have been lost.
-func (z *Zone) inDoubt(now time.Time, c *call) bool {
+func (c *call) inDoubt(now time.Time, t *term.Term, zones *peers) bool {
 	if !c.once() {
 		return false
 	}
 	if c.responded { // a late report may still show it as running
 		return true
 	}
-	if z.term.LedFor(now) >= term.InheritFor { // its node may have forgotten it
+	if t.LedFor(now) >= term.InheritFor { // its node may have forgotten it
 		return true
 	}
-	if z.term.Knows(c.inv.ID) {
+	if t.Knows(c.inv.ID) {
 		return false
 	}
-	return !z.term.Complete(now) || z.term.MayHaveEnded(now, c.inv, c.arrived) || z.peers.mayBeElsewhere(now, c)
+	return !t.Complete(now) || t.MayHaveEnded(now, c.inv, c.arrived) || zones.mayBeElsewhere(now, c)
 }
 
 const inDoubtMessage = "the zone's leader failed while it had the call; the call may or may not have run"
@@ -219,11 +219,11 @@ func (c *call) inDoubtResponse() *wire.Response {
 
 // lostResult returns the response to a call that must not run, since it may have run for an earlier leader. It returns
 // nil for any other call. If a call with an idempotency key gets here, this scheduler has missed the copy of its result.
-func (z *Zone) lostResult(now time.Time, c *call) *wire.Response {
+func (c *call) lostResult(now time.Time, t *term.Term, zones *peers) *wire.Response {
 	switch {
-	case z.inDoubt(now, c):
+	case c.inDoubt(now, t, zones):
 		return c.inDoubtResponse()
-	case c.inv.Keyed != nil && !c.inv.Async && z.term.HasCompleted(c.inv.Keyed.Key):
+	case c.inv.Keyed != nil && !c.inv.Async && t.HasCompleted(c.inv.Keyed.Key):
 		return callers.ResultGone(c.inv.ID)
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/term"
 )
 
 // The outcome of an attempt is evidence about its node or zone, and about its version. Each attempt counts once: at its
@@ -12,7 +13,7 @@ import (
 // and its node must not attract calls for that long.
 
 // judge learns from the outcome of an attempt that is running or forwarded.
-func (z *Zone) judge(now time.Time, c *call, a *wire.Response) {
+func (c *call) judge(now time.Time, a *wire.Response, qu *queue) {
 	if c.left.judged {
 		return
 	}
@@ -23,26 +24,28 @@ func (z *Zone) judge(now time.Time, c *call, a *wire.Response) {
 		return
 	}
 	c.fn.demand.hasTimedOut = c.fn.demand.hasTimedOut || a.Code == api.CodeDeadline
-	z.fleet.runs.count(now, c.fn, c.version, c.inv, c.asSeen(a))
+	fleet := c.run.node.fleet
+	fleet.runs.count(now, c.fn, c.version, c.inv, c.asSeen(a))
 	avoided := len(c.fn.sick.avoided)
-	z.fleet.judge(now, c, a)
+	fleet.judge(now, c, a)
 	if len(c.fn.sick.avoided) > avoided {
-		z.queue.nodeGone(c.run.node)
+		qu.nodeGone(c.run.node)
 	}
 }
 
 // judgeIfHung judges an abandoned attempt that continues by what its caller has seen, once it seems hung.
-func (z *Zone) judgeIfHung(now time.Time, c *call) {
+func (c *call) judgeIfHung(now time.Time, qu *queue) {
 	hungHere := c.state == callRunning && c.seemsHung(now)
 	hungThere := c.state == callForwarded && !now.Before(c.departure.hungAt)
 	if !hungHere && !hungThere {
 		return
 	}
 	seen := &wire.Response{ID: c.inv.ID, Code: c.left.code}
-	z.judge(now, c, seen)
-	// Only the node knows how long the call has executed. But it would have stopped one that had not begun.
-	seen.Timing.RunMs = ms(now.Sub(c.left.since))
-	if hungHere && seen.Timing.RunMs > 0 {
+	c.judge(now, seen, qu)
+	// Only the node knows how long the call has executed. But by now it would have stopped one that had not begun.
+	executed := now.Sub(c.left.reportedAt)
+	if hungHere && c.left.isReported() && executed >= term.ReportTimeout {
+		seen.Timing.RunMs = ms(executed)
 		c.countGivenUp(now, seen)
 	}
 }

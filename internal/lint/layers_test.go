@@ -63,6 +63,7 @@ var layers = []struct {
 // beside lists imports that are allowed although they do not go down: from, to, reason.
 var beside = [][3]string{
 	{"api/wire", "api", "it encodes the types of api"},
+	{"api/wire", "base/httpstatus", "the messages and records of 0.11.0 lack a handler's status"},
 	{"siterelay", "siterelay/confine", "the relay applies the policy"},
 	{"api/zoneview", "api", "views contain the types of api"},
 	{"api/zoneview", "api/wire", "a node's view contains parts of its heartbeat"},
