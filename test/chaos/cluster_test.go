@@ -44,7 +44,7 @@ type cluster struct {
 	zones      []*zone
 	links      []*relay.Relay      // of the edge site
 	hubServers []*process          // with regions, one in each
-	hosts      map[string]*machine // with regions, by name
+	hosts      map[string]*machine // network namespaces, by name
 	loads      int                 // that were started
 	wan        wan                 // with distant regions
 	network    string              // with siblings, see randomNetwork
@@ -58,7 +58,7 @@ type options struct {
 	regions bool   // three regions, each with one such machine, and with one server of the hub
 	distant bool   // the links between the regions have the delays of regionRTTs
 	brokers string // the setting of the first zone's schedulers
-	apart   bool   // each scheduler of the first zone is on a machine of its own
+	apart   bool   // each scheduler of the first zone has its own network namespace
 	small   bool   // the disk of NATS is small
 	secrets bool   // the schedulers have a key for secrets
 	full    bool   // the first zone has more calls than slots, so it forwards some to the second one

@@ -102,6 +102,10 @@ var faults = []fault{
 		},
 	},
 	{
+		name: "broken-route", title: "the route between a leader and one of two standbys breaks for 20 s", late: .25,
+		options: options{site: true, apart: true}, inject: breakRoutes,
+	},
+	{
 		name: "full-disk", title: "the disk of NATS is full for 10 s, then NATS restarts", late: .5,
 		options: options{small: true},
 		inject: func(c *cluster, l *load) error {

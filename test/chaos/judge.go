@@ -93,9 +93,7 @@ const (
 // judge compares what callers saw with what ran. Each keyed and each asynchronous call runs once. A plain call runs at
 // most once, and not at all if its error says so. A result belongs to its call.
 //
-// What a killed node ran may run again, and so may what another zone ran when the link to it was cut. So may a call
-// with a key whose caller had left before it ended: docs/guides/calls.md says that cancellations are not remembered,
-// and a slow network can deliver the caller's request to another gateway later.
+// What a killed node ran may run again, and so may what another zone ran when the link to it was cut.
 func judge(calls []call, runs []run, events []event) *verdict {
 	v := &verdict{events: len(events)}
 	ran := map[string][]run{}
@@ -195,10 +193,8 @@ func (c *call) nestedCallFailed() bool {
 
 // mayRunAgain reports whether the call may have another run after r.
 func (c *call) mayRunAgain(r *run, events []event) bool {
-	left := c.kind == keyed && c.err != nil && (r.ended.IsZero() || r.ended.After(c.began.Add(c.took)))
 	unreported := slices.ContainsFunc(events, func(e event) bool { return r.diedWith(&e) || r.cutOffBy(&e, c) })
-	retried := c.kind != plain && unreported
-	return left || retried
+	return c.kind != plain && unreported
 }
 
 // in reports whether an execution was on a node of the zone.

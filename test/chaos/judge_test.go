@@ -85,11 +85,7 @@ func TestJudge(t *testing.T) {
 		},
 		"again after its caller had left": {
 			call{kind: keyed, err: failed, began: at(0), took: 2 * time.Second},
-			[]run{ran("n1", 1900, 2100), ran("n2", 14000, 14100)}, nil, "",
-		},
-		"again after an end before its caller left": {
-			call{kind: keyed, err: failed, began: at(0), took: 2 * time.Second},
-			[]run{ran("n1", 100, 200), ran("n2", 14000, 14100)}, nil, "ran 2 times",
+			[]run{ran("n1", 1900, 2100), ran("n2", 14000, 14100)}, nil, "ran 2 times",
 		},
 		"accepted, no record":        {call{kind: async, accepted: true, err: failed}, once, nil, "lost"},
 		"accepted, then failed":      {recorded(direct, "its node was lost"), nil, nil, "accepted and failed"},

@@ -30,9 +30,19 @@ func randomNetwork() string { return fmt.Sprintf("127.%d.%d.", 1+rand.IntN(250),
 func (c *cluster) startMachines() error {
 	network := randomNetwork()
 	args, addresses := []string{}, make([]string, 3)
+	c.hosts = map[string]*machine{}
 	for i := range addresses {
+		name := fmt.Sprint("main-", i+1)
 		addresses[i] = fmt.Sprint(network, i+1)
-		args = append(args, fmt.Sprintf("main-%d=%s", i+1, addresses[i]))
+		if c.apart {
+			m, err := newMachine(i)
+			if err != nil {
+				return err
+			}
+			c.hosts[name] = m
+			addresses[i] = m.addr
+		}
+		args = append(args, name+"="+addresses[i])
 	}
 	if err := c.init(args...); err != nil {
 		return err
