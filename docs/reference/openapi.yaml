@@ -85,6 +85,9 @@ paths:
         '202': {$ref: '#/components/responses/Accepted'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/CallError', description: 'No such function, version, alias or input.'}
+        '409':
+          $ref: '#/components/responses/CallError'
+          description: A call with this idempotency key has completed, but its result is no longer stored.
         '413': {$ref: '#/components/responses/CallError', description: The payload or the result exceeds 6 MiB.}
         '422':
           $ref: '#/components/responses/CallError'
