@@ -102,7 +102,7 @@ var faults = []fault{
 		},
 	},
 	{
-		name: "broken-route", title: "the route between a leader and one of two standbys breaks for 20 s", late: .25,
+		name: "broken-route", title: "the route between a leader and one of two standbys breaks for 20 s", late: .02,
 		options: options{site: true, apart: true}, inject: breakRoutes,
 	},
 	{
