@@ -261,3 +261,64 @@ func TestZoneIsJudgedWhileAForwardedCallHangs(t *testing.T) {
 		t.Errorf("the zone has %d failures, and the call is %v", health.failures, w.z.calls["c"])
 	}
 }
+
+func TestCallWhoseTimeIsOverDoesNotBegin(t *testing.T) {
+	for _, inv := range []api.Invocation{{Async: true, StartWithinMs: 1}, {BudgetMs: 1, IdemKey: "k", Keyed: orderKey}} {
+		w := finishing(t)
+		w.call("")
+		inv.ID, inv.Tenant, inv.Function = "c", "t", "f"
+		acts := w.step(&Event{Kind: EvArrive, Call: &inv})
+		if find(acts, ActRun, "c") != nil || find(acts, ActRespond, "c") == nil {
+			t.Errorf("%+v: %v", inv, acts)
+		}
+	}
+}
+
+// A lost dispatch is not sent again if nobody wants the call to begin. It must not wait for its run timeout either.
+func TestLostDispatchOfAnAbandonedCallEndsSoon(t *testing.T) {
+	for name, inv := range map[string]api.Invocation{
+		"its caller leaves": {}, "its deadline passes": {BudgetMs: 800},
+		"it has a key": {BudgetMs: 800, IdemKey: "k", Keyed: orderKey},
+	} {
+		w := finishing(t)
+		var timer Action
+		dispatches := 0
+		step := func(ev *Event) {
+			for _, a := range w.step(ev) {
+				switch {
+				case a.Kind == ActWake && a.ID == "c":
+					timer = a
+				case a.Kind == ActRun && a.ID == "c":
+					dispatches++
+				}
+			}
+		}
+		inv.ID, inv.Tenant, inv.Function = "c", "t", "f"
+		step(&Event{Kind: EvArrive, Call: &inv})
+		if inv.BudgetMs == 0 {
+			step(&Event{Kind: EvCancel, ID: "c", Left: true})
+		}
+		for range 20 {
+			w.after(500 * time.Millisecond)
+			step(&Event{Kind: EvHeartbeat, Heartbeat: w.nodes["n0"].Heartbeat(w.now)})
+			if !w.now.Before(timer.At) {
+				step(&Event{Kind: EvWake, ID: "c", Gen: timer.Gen})
+			}
+		}
+		if w.z.calls["c"] != nil || dispatches != 1 {
+			t.Errorf("%s: after %d dispatches, the zone has %v", name, dispatches, w.z.calls)
+		}
+	}
+}
+
+func TestForwardedCallWithAKeyStopsUnlessItsSenderWaits(t *testing.T) {
+	for _, awaited := range []bool{true, false} {
+		w := finishing(t)
+		w.arrive(api.Invocation{IdemKey: "k", Keyed: orderKey, Awaited: awaited})
+		w.z.calls["c"].inv.Forwarded = "site"
+		w.toZone(&Event{Kind: EvCancel, ID: "c", Left: true})
+		if continues := w.z.calls["c"] != nil; continues != awaited {
+			t.Errorf("awaited %v: it continues: %v", awaited, continues)
+		}
+	}
+}

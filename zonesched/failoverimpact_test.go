@@ -14,7 +14,7 @@ func TestWhatCallersFeelOfANewLeader(t *testing.T) {
 	waited := func(i *api.Invocation) { i.WaitedMs = ms(b.z.term.LedFor(b.now)) + 70 }
 	b.invoke("waited", "f", waited)
 	b.done("waited", "near", func(c *wire.Completion) { c.RunMs = 20 })
-	b.invoke("late", "f", waited, func(i *api.Invocation) { i.BudgetMs = 1 })
+	b.invoke("late", "f", waited, func(i *api.Invocation) { i.BudgetMs = 2 })
 	b.after(term.ReportTimeout)
 	b.done("late", "near")
 	b.invoke("failed", "f", waited)

@@ -30,6 +30,11 @@ func (z *Zone) resend(now time.Time, n *node, hb *wire.Heartbeat, out []Action) 
 		// The call has not begun, so it gets its whole timeout again. That happens once, or it might never fail.
 		if c != nil && c.on(n) && !r.run.Retransmitted {
 			left = c.timeout(now)
+			isUnwanted := c.abandoned() && !c.needsResult()
+			if left < time.Millisecond || isUnwanted {
+				out = c.forgoOverrun(now.Add(z.cfg.DispatchGrace), out)
+				continue
+			}
 			c.timeoutAt = now.Add(left + c.left.extra + z.cfg.DispatchGrace)
 		}
 		if left < time.Millisecond {

@@ -15,7 +15,7 @@ import (
 	"github.com/rubato-faas/rubato/messaging"
 )
 
-// NestedHandler serves the request of a function that calls another one. Canceling ctx cancels the call.
+// NestedHandler serves the request of a function that calls another one. Canceling ctx abandons the call.
 type NestedHandler func(ctx context.Context, m *wire.NestedRequest) *wire.NestedResponse
 
 // HandleNested sets the handler for the requests that arrive while this scheduler leads. Call it before Run.
