@@ -156,7 +156,7 @@ const allowedSpreading = 0.15
 
 func TestIncidentsStayInTheirZone(t *testing.T) {
 	// By default, this is a regression test with a spike, long jobs and a failure. Some other seeds do spread.
-	all := eachFamily(t, "8,9,12", func(f *fleet) (*trouble, error) {
+	all := eachFamily(t, "9,12,14", func(f *fleet) (*trouble, error) {
 		tr := drawTrouble(f)
 		return tr, tr.judge(t.Context())
 	})
