@@ -52,7 +52,8 @@ func TestWhichAbandonedCallsStop(t *testing.T) {
 			f.spec.Web = &api.Web{}
 		}
 		for i := range 20 { // a full zone changes nothing
-			w.toZone(&Event{Kind: EvArrive, Call: &api.Invocation{ID: fmt.Sprint("waits", i), Tenant: "t", Function: "deadline"}})
+			waiting := &api.Invocation{ID: fmt.Sprint("waits", i), Tenant: "t", Function: "deadline"}
+			w.toZone(&Event{Kind: EvArrive, Call: waiting})
 		}
 		w.toZone(&Event{Kind: EvCancel, ID: "c", Left: !c.explicit})
 		if w.z.calls["c"] != nil {

@@ -218,7 +218,7 @@ func (c *call) inDoubtResponse() *wire.Response {
 }
 
 // lostResult returns the response to a call that must not run, since it may have run for an earlier leader. It returns
-// nil for any other call. If a call with an idempotency key gets here, this scheduler has missed the copy of its result.
+// nil for any other call. If a call with a key gets here, this scheduler has missed the copy of its result.
 func (c *call) lostResult(now time.Time, t *term.Term, zones *peers) *wire.Response {
 	switch {
 	case c.inDoubt(now, t, zones):

@@ -121,7 +121,7 @@ func (c *call) countIfSlow(now time.Time, runMs float64) {
 	}
 }
 
-// isServerError reports whether a caller gets an HTTP status of 500 or more. A plain invocation gets its result as it is.
+// isServerError reports whether a caller gets an HTTP status of 500 or more. A plain invocation gets no status.
 func isServerError(f *function, inv *api.Invocation, a *wire.Response) bool {
 	isHTTP := a.HTTP != nil || inv.FromURL || inv.Streams || f.spec.Web != nil
 	return isHTTP && failed(api.CodeOK, a.HTTPStatus())

@@ -15,7 +15,7 @@ import (
 // has only its issuer and subject. The gateway cannot verify a function's JWT, and anybody can claim a subject. So the
 // signature is part of the request: a retry with another token is rejected, and neither runs nor gets the result.
 
-// jwtRE matches a JWT anywhere in a header, such as after "Bearer " or in a cookie. Its groups are claims and signature.
+// jwtRE matches a JWT anywhere in a header, such as after "Bearer " or in a cookie. It captures claims and signature.
 var jwtRE = regexp.MustCompile(`\be[wy][\w-]+=*\.(e[wy][\w-]+)=*\.([\w-]*)=*`)
 
 // jwtHeaderRE matches names like X-Goog-IAP-JWT-Assertion.

@@ -26,7 +26,8 @@ func TestWhichForgottenCallsAreListed(t *testing.T) {
 	later.SeenSeq = 1
 	f.report(t0, &first)
 	f.report(t0, &later)
-	if want := []uint64{api.Hash("ran"), api.Hash("paid")}; !slices.Equal(first.Forgotten, want) || later.Forgotten != nil {
+	want := []uint64{api.Hash("ran"), api.Hash("paid")}
+	if !slices.Equal(first.Forgotten, want) || later.Forgotten != nil {
 		t.Errorf("a new leader gets %v, and later %v; want %v once", first.Forgotten, later.Forgotten, want)
 	}
 	if f.expire(t0.Add(callid.HorizonWindow + 1)); len(f.recent) > 0 {
@@ -43,7 +44,8 @@ func TestFullListSaysHowFarItReaches(t *testing.T) {
 	}
 	var hb wire.Heartbeat
 	f.report(now, &hb)
-	if _, err := wire.Encode(&hb); err != nil || len(hb.Forgotten) != wire.MaxForgotten || hb.ForgottenMs != wire.MaxForgotten {
+	_, err := wire.Encode(&hb)
+	if err != nil || len(hb.Forgotten) != wire.MaxForgotten || hb.ForgottenMs != wire.MaxForgotten {
 		t.Errorf("%d calls of the last %d ms, %v", len(hb.Forgotten), hb.ForgottenMs, err)
 	}
 }

@@ -84,7 +84,8 @@ func TestKeyOutlivesItsEvictedResult(t *testing.T) {
 			inv.Keyed = api.NewKeyed(inv)
 			return c.Step(at, &Event{Kind: EvArrive, Arrival: &Arrival{Call: inv}}, nil)[0]
 		}
-		if a := retry(0, now.Add(cacheTTL)); a.Kind != ActRespond || a.Response.Code != api.CodeExists || a.Response.Rejected {
+		if a := retry(0, now.Add(cacheTTL)); a.Kind != ActRespond || a.Response.Code != api.CodeExists ||
+			a.Response.Rejected {
 			t.Errorf("%s: the retry of the oldest call gets %v", name, &a)
 		}
 		if a := retry(399, now); a.Kind != ActRespond || len(a.Response.Result) == 0 {

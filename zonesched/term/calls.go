@@ -192,7 +192,8 @@ func (t *Term) Stopped(m *wire.Completion) {
 }
 
 // Forget forgets the calls in other zones after InheritFor, unless they have an idempotency key. Those that had
-// completed there follow after cachedFor, with the nodes' lists of forgotten calls, and everything else after RetainFor.
+// completed there follow after cachedFor, with the nodes' lists of forgotten calls, and everything else after
+// RetainFor.
 func (t *Term) Forget(now time.Time) {
 	switch age := now.Sub(t.since); {
 	case age >= RetainFor:

@@ -101,8 +101,8 @@ func (e *election) campaign() (withdrawn bool) {
 }
 
 // awaitHang returns true once the loop of this leader has completed no step for zone.scheduler.node_timeout, and a
-// standby exists. An overloaded loop still completes steps. It counts checks instead of time, since a pause of the whole
-// process is no hang. It returns false if ctx is done.
+// standby exists. An overloaded loop still completes steps. It counts checks instead of time, since a pause of the
+// whole process is no hang. It returns false if ctx is done.
 func (e *election) awaitHang(ctx context.Context) bool {
 	isOther := func(name string) bool { return name != e.cfg.Name }
 	var steps uint64

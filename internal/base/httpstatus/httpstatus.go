@@ -26,7 +26,8 @@ func OfResult(result []byte) int {
 	if !bytes.Contains(result, []byte(name)) { // far faster than decoding
 		return OK
 	}
-	dec := jsontext.NewDecoder(bytes.NewBuffer(result), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	dec := jsontext.NewDecoder(bytes.NewBuffer(result),
+		jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	if first, err := dec.ReadToken(); err != nil || first.Kind() != '{' {
 		return OK
 	}

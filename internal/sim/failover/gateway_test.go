@@ -235,8 +235,8 @@ func (w *world) ran(m *wire.Run, r *run) {
 }
 
 // unnoticed reports whether the leader that has sent m cannot know that e has run a call without a key. The node of e
-// had a fault, or e was in another zone whose leader failed, and the leader that has sent m has started since. So it has
-// never had a message from that node or zone.
+// had a fault, or e was in another zone whose leader failed, and the leader that has sent m has started since. So it
+// has never had a message from that node or zone.
 func unnoticed(m *wire.Run, e *run, c *call) bool {
 	return slices.ContainsFunc(slices.Concat(c.zone.schedulers, e.on.zone.schedulers), func(s *scheduler) bool {
 		return s.core.Epoch() == m.Epoch && s.upAt.After(e.began) &&
