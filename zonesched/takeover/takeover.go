@@ -196,7 +196,12 @@ func (m *Machine) nodes(now time.Time, ev Event, out []Action) []Action {
 			return append(out, Action{Kind: ActRevoke, Silent: m.gone.IsZero()})
 		}
 	case now.Sub(m.asked) >= reportTimeout:
-		m.doubt.noteCutOff()
+		m.doubt.reachedAt = time.Time{}
+		// A NATS server may have fallen silent with the leader's machine. Its nodes need a while to notice that.
+		nodesMayBeMoving := m.gone.IsZero() && now.Sub(m.alive) <= reconnectGrace+reportTimeout
+		if !nodesMayBeMoving {
+			m.doubt.noteCutOff()
+		}
 		if ev.Known > 0 && !m.cutOff {
 			m.cutOff = true
 			return append(out, Action{Kind: ActCutOff})

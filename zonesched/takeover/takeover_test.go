@@ -271,3 +271,27 @@ func TestWhenAStandbyInDoubtRevokes(t *testing.T) {
 		}
 	}
 }
+
+// The nodes of a silent server report only once they have moved to another one. A longer silence causes doubt.
+func TestNodesThatLeaveASilentServerCauseNoDoubt(t *testing.T) {
+	for away, wantsDoubt := range map[time.Duration]bool{1800 * time.Millisecond: false, 4 * time.Second: true} {
+		m, start := New(config()), time.Unix(1e9, 0)
+		m.Step(start, Event{Kind: EvLeader, Leader: "a"}, nil)
+		m.Step(start, Event{Kind: EvReply, Leader: "a"}, nil)
+		var revokedAt time.Duration
+		for at := probeInterval; at < time.Minute && revokedAt == 0; at += probeInterval {
+			m.Step(start.Add(at), Event{Kind: EvWake}, nil)
+			nodes := Event{Kind: EvNodes, Known: 3}
+			if at >= away {
+				nodes.Reported = 3
+			}
+			if actions := m.Step(start.Add(at), nodes, nil); len(actions) > 0 && actions[0].Kind == ActRevoke {
+				revokedAt = at
+			}
+		}
+		hasDoubted := revokedAt >= away+RouteGrace
+		if revokedAt == 0 || hasDoubted != wantsDoubt {
+			t.Errorf("the nodes report after %v, and it revokes after %v", away, revokedAt)
+		}
+	}
+}
