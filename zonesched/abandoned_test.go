@@ -323,3 +323,27 @@ func TestForwardedCallWithAKeyStopsUnlessItsSenderWaits(t *testing.T) {
 		}
 	}
 }
+
+// A dispatch that counted as lost may only have been late. Its call then runs to its end, like any other.
+func TestLateDispatchKeepsItsRunTimeout(t *testing.T) {
+	w := finishing(t)
+	inv := api.Invocation{ID: "c", Tenant: "t", Function: "f", BudgetMs: 800, IdemKey: "k", Keyed: orderKey}
+	w.step(&Event{Kind: EvArrive, Call: &inv})
+	c := w.z.calls["c"]
+	whole := c.timeoutAt
+	heartbeat := func(running ...wire.RunningReport) {
+		w.after(750 * time.Millisecond)
+		hb := w.nodes["n0"].Heartbeat(w.now)
+		hb.Running = running
+		w.step(&Event{Kind: EvHeartbeat, Heartbeat: hb})
+	}
+	heartbeat()
+	heartbeat()
+	if !c.timeoutAt.Before(whole) {
+		t.Fatal("the dispatch does not count as lost")
+	}
+	heartbeat(wire.RunningReport{ID: "c"})
+	if !c.timeoutAt.Equal(whole) {
+		t.Errorf("the call times out %v early", whole.Sub(c.timeoutAt))
+	}
+}

@@ -22,22 +22,33 @@ func (n *node) sentSince(m *wire.Completion) bool {
 // acknowledged, and ignores a copy that arrives after its retransmission.
 func (z *Zone) resend(now time.Time, n *node, hb *wire.Heartbeat, out []Action) []Action {
 	for _, r := range n.running {
-		if r.run == nil || r.adopted || !n.overdue(now, r.sentAt) || r.arrived(hb) {
+		if r.run == nil || r.adopted || !n.overdue(now, r.sentAt) {
+			continue
+		}
+		if r.arrived(hb) {
+			if !r.overrunUntil.IsZero() {
+				out = z.calls[r.id].regainOverrun(r, out)
+			}
 			continue
 		}
 		c := z.calls[r.id]
+		isCurrent := c != nil && c.on(n)
 		left := time.Duration(r.run.TimeoutMs)*time.Millisecond - now.Sub(r.sentAt).Truncate(time.Millisecond)
 		// The call has not begun, so it gets its whole timeout again. That happens once, or it might never fail.
-		if c != nil && c.on(n) && !r.run.Retransmitted {
+		if isCurrent && !r.run.Retransmitted {
 			left = c.timeout(now)
-			isUnwanted := c.abandoned() && !c.needsResult()
-			if left < time.Millisecond || isUnwanted {
-				out = c.forgoOverrun(now.Add(z.cfg.DispatchGrace), out)
-				continue
+			if c.abandoned() && !c.needsResult() {
+				left = 0
 			}
-			c.timeoutAt = now.Add(left + c.left.extra + z.cfg.DispatchGrace)
+			if left >= time.Millisecond {
+				c.timeoutAt = now.Add(left + c.left.extra + z.cfg.DispatchGrace)
+				r.overrunUntil = time.Time{}
+			}
 		}
 		if left < time.Millisecond {
+			if isCurrent {
+				out = c.forgoOverrun(r, now.Add(z.cfg.DispatchGrace), out)
+			}
 			continue
 		}
 		run := *r.run // a copy, since the shell may still read the old one
