@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"strings"
 	"time"
 )
@@ -73,6 +74,13 @@ func (c *Controls) Validate() error {
 
 // IsPublic reports whether the version was deployed as public. Controls.Private overrides that.
 func (f *Function) IsPublic() bool { return f.HTTP != nil && f.HTTP.Public }
+
+// NamedCloses is in Extras.Named if a deployment has turned HTTP.Public off, and none has turned it on since. While the
+// newest version has it, no version of the function is public. Gateways set it.
+const NamedCloses = "closes"
+
+// Closes reports whether f has NamedCloses, and is not public itself.
+func (f *Function) Closes() bool { return !f.IsPublic() && slices.Contains(f.Named, NamedCloses) }
 
 // MakePrivate applies Controls.Private to a copy of a version. It does not modify what f shares with other copies.
 func (f *Function) MakePrivate() {

@@ -60,7 +60,7 @@ type Extras struct {
 	// NoReplace keeps nodes from replacing sandboxes whose calls fail, for state in their memory or in /tmp.
 	NoReplace bool `msgpack:"nrp,omitempty" json:"no_replace,omitempty"`
 	// Named lists settings that the owner has chosen, although "rubato deploy" can detect them, like "command". That
-	// command keeps them in the next version, and detects the others again. Nothing else reads the list.
+	// command keeps them in the next version, and detects the others again. See also NamedCloses.
 	Named []string `msgpack:"nmd,omitempty" json:"named,omitempty"`
 	// S3 names a store in the nodes' settings. The function reaches it through their caching proxy.
 	S3 string `msgpack:"s3,omitempty" json:"s3,omitempty"`

@@ -18,11 +18,13 @@ const (
 // Restrictions are what the operator of a node does not allow there. The zero value allows everything, and so does
 // nil: all methods accept it.
 type Restrictions struct {
-	// MinIsolation is one of Isolations, or empty. The node isolates functions that ask for less.
-	MinIsolation   string `msgpack:"mi,omitempty" json:"min_isolation,omitempty"`
-	NoHostNetwork  bool   `msgpack:"nh,omitempty" json:"no_host_network,omitempty"`
-	NoWasm         bool   `msgpack:"nw,omitempty" json:"no_wasm,omitempty"`
-	NoAccelerators bool   `msgpack:"na,omitempty" json:"no_accelerators,omitempty"`
+	// MinIsolation is one of Isolations, or empty. Above IsolationProcess, the node rejects unisolated functions.
+	MinIsolation string `msgpack:"mi,omitempty" json:"min_isolation,omitempty"`
+	// BelowFloor means that the machine cannot isolate as Floor demands, so it runs only WASM modules.
+	BelowFloor     bool `msgpack:"bf,omitempty" json:"below_floor,omitempty"`
+	NoHostNetwork  bool `msgpack:"nh,omitempty" json:"no_host_network,omitempty"`
+	NoWasm         bool `msgpack:"nw,omitempty" json:"no_wasm,omitempty"`
+	NoAccelerators bool `msgpack:"na,omitempty" json:"no_accelerators,omitempty"`
 	// Tenants are the only ones whose functions the node runs, sorted. Empty means all.
 	Tenants []string `msgpack:"t,omitempty" json:"tenants,omitempty"`
 	// ClosedRanges are IPv4 ranges in CIDR notation that functions with a private network cannot reach.
@@ -40,13 +42,25 @@ type Restrictions struct {
 
 var unrestricted Restrictions
 
+// KeptTenancy is the key in Extras.Kept of a version whose calls must not share sandboxes. No node can run it.
+const KeptTenancy = "TenancyConfig"
+
 // Forbids returns why the node does not run f, or "" if it does. The text names no other tenant.
 func (r *Restrictions) Forbids(f *Function) string {
-	switch {
-	case r == nil:
+	if f.Kept[KeptTenancy] != "" {
+		return "AWS Lambda's TenancyConfig is not supported: create one function for each of its tenants"
+	}
+	if r == nil {
 		return ""
+	}
+	unisolated, _ := f.Unisolated(f.Runtime)
+	switch {
 	case !r.Admits(f.Tenant):
 		return "tenant " + f.Tenant + " is not admitted (node setting tenants)"
+	case r.BelowFloor && f.Runtime == RuntimeProcess:
+		return "the machine has less isolation than the node setting min_isolation demands (see rubato doctor)"
+	case unisolated && r.Floor() != IsolationProcess:
+		return "the isolation process is not allowed (node setting min_isolation)"
 	case r.NoWasm && f.Runtime == RuntimeWasm:
 		return "WASM modules are not allowed (node setting wasm)"
 	case r.NoHostNetwork && f.Network == NetworkHost:
@@ -83,8 +97,8 @@ func (r *Restrictions) Equivalent(o *Restrictions) bool {
 		return true
 	}
 	r, o = cmp.Or(r, &unrestricted), cmp.Or(o, &unrestricted)
-	return r.Floor() == o.Floor() && r.NoHostNetwork == o.NoHostNetwork && r.NoWasm == o.NoWasm &&
-		r.NoAccelerators == o.NoAccelerators && slices.Equal(r.Tenants, o.Tenants)
+	return r.Floor() == o.Floor() && r.BelowFloor == o.BelowFloor && r.NoHostNetwork == o.NoHostNetwork &&
+		r.NoWasm == o.NoWasm && r.NoAccelerators == o.NoAccelerators && slices.Equal(r.Tenants, o.Tenants)
 }
 
 // Excludes returns a short name for each class of functions that Forbids rejects: see NodeKind.Excludes.
@@ -97,6 +111,8 @@ func (r *Restrictions) Excludes() (names []string) {
 			names = append(names, name)
 		}
 	}
+	add(r.BelowFloor, "processes")
+	add(r.Floor() != IsolationProcess, "unisolated")
 	add(r.NoWasm, "wasm")
 	add(r.NoHostNetwork, "host-network")
 	add(r.NoAccelerators, "accelerators")

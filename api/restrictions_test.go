@@ -8,7 +8,7 @@ import (
 
 func TestRestrictionsForbid(t *testing.T) {
 	functions := map[string]Function{
-		"":              {Tenant: "b", Runtime: RuntimeProcess, Extras: Extras{Isolation: IsolationProcess}},
+		"":              {Tenant: "b", Runtime: RuntimeProcess},
 		"tenants":       {Tenant: "x", Runtime: RuntimeProcess},
 		"wasm":          {Tenant: "b", Runtime: RuntimeWasm},
 		"host_network":  {Tenant: "b", Runtime: RuntimeProcess, Extras: Extras{Network: NetworkHost}},
@@ -25,6 +25,7 @@ func TestRestrictionsForbid(t *testing.T) {
 		"min_isolation": {MinIsolation: IsolationUsers},
 	} {
 		for against, f := range functions {
+			f.Isolated = true
 			if why := r.Forbids(&f); (why != "") != (against == setting) || why != "" && !strings.Contains(why, setting) {
 				t.Errorf("setting %s, function against %q: %q", setting, against, why)
 			}
@@ -57,5 +58,29 @@ func TestInvalidRestrictions(t *testing.T) {
 		if err := r.Validate(); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), want) {
 			t.Errorf("want %s, got %.200v", want, err)
 		}
+	}
+}
+
+func TestFloorRejectsWhatItWouldHaveToIsolate(t *testing.T) {
+	floor := &Restrictions{MinIsolation: IsolationLandlock}
+	below := &Restrictions{MinIsolation: IsolationLandlock, BelowFloor: true}
+	for name, c := range map[string]struct {
+		f                    Function
+		open, atFloor, below bool // whether it runs there
+	}{
+		"isolated":   {Function{Runtime: RuntimeProcess, Extras: Extras{Isolated: true}}, true, true, false},
+		"on request": {Function{Runtime: RuntimeProcess, Extras: Extras{Isolation: IsolationProcess}}, true, false, false},
+		"of 0.2.0":   {Function{Runtime: RuntimeProcess}, true, false, false},
+		"WASM":       {Function{Runtime: RuntimeWasm}, true, true, true},
+		"tenancy":    {Function{Extras: Extras{Kept: map[string]string{KeptTenancy: "{}"}}}, false, false, false},
+	} {
+		for r, runs := range map[*Restrictions]bool{nil: c.open, floor: c.atFloor, below: c.below} {
+			if why := r.Forbids(&c.f); (why == "") != runs {
+				t.Errorf("%s with %+v: %q", name, r, why)
+			}
+		}
+	}
+	if floor.Equivalent(below) {
+		t.Error("a machine below its floor is like one that reaches it")
 	}
 }

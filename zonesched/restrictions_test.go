@@ -59,7 +59,7 @@ func TestNewVersionsAreComparedWithRestrictions(t *testing.T) {
 	b.invoke("1", "f")
 	b.responded("1", api.CodeUnavailable)
 
-	outbound := b.nextVersion(func(f *api.Function) { f.Network = "" })
+	outbound := b.nextVersion(func(f *api.Function) { f.Network, f.Isolated = "", true })
 	b.step(&Event{Kind: EvFunctions, Functions: []api.Function{outbound}})
 	b.invoke("2", "f")
 	b.ran("2", "a")

@@ -27,6 +27,7 @@ func restrictions(n *zoneview.Node) string {
 	}
 	add(n.GVisor, "gvisor")
 	add(r.Floor() != api.IsolationProcess, "min="+r.Floor())
+	add(r.BelowFloor, "below-floor")
 	add(r.NoHostNetwork, "no-host-network")
 	add(r.NoWasm, "no-wasm")
 	add(r.NoAccelerators, "no-accelerators")

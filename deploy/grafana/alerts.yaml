@@ -116,7 +116,7 @@ groups:
       - alert: DeadLettersDropped
         expr: sum by (zone) (increase(rubato_dead_letters_dropped_total[10m])) > 0
         labels: {severity: warning}
-        annotations: {summary: "Zone {{ $labels.zone }} drops failed asynchronous calls: a tenant's quota is full."}
+        annotations: {summary: "Zone {{ $labels.zone }} drops failed asynchronous calls: its object bucket is full."}
 
       - alert: StreamClosed
         expr: max(rubato_streams_closed) > 0

@@ -4487,7 +4487,8 @@ components:
       description: What the operator of a node does not allow there. Whatever is missing is allowed.
       type: object
       properties:
-        min_isolation: {type: string, description: The node isolates functions that ask for less.}
+        min_isolation: {type: string, description: The node rejects functions without isolation.}
+        below_floor: {type: boolean, description: 'The machine has less isolation, and runs only WASM modules.'}
         fair_cpu: {type: boolean}
         sandbox_disk_mb: {type: integer}
         min_warm_percent: {type: integer}
@@ -5244,7 +5245,7 @@ components:
           description: Those deployed with the isolation `process`.
         shared_by_tenants:
           $ref: '#/components/schemas/VersionList'
-          description: Those with AWS Lambda's `TenancyConfig`, which has no effect.
+          description: Those with AWS Lambda's `TenancyConfig`, which nodes reject.
         restrictions: {$ref: '#/components/schemas/RestrictionsHealth'}
         s3: {type: array, items: {$ref: '#/components/schemas/S3Health'}, maxItems: 1000}
         pending: {type: array, items: {$ref: '#/components/schemas/PendingFunction'}, maxItems: 1000}

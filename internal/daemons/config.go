@@ -265,6 +265,8 @@ type NodeConfig struct {
 	Node  noded.Config   `koanf:"node"`
 	// Hook lets benchmarks replace what the node runs on. It is nil in production.
 	Hook func(noded.Deps) noded.Deps `koanf:"-"`
+	// Dev tells sandboxes that the node is that of "rubato dev", whose data may be lost.
+	Dev bool `koanf:"-"`
 	// NoPrestart is for benchmarks with many nodes in one process, and no function in Python.
 	NoPrestart bool `koanf:"-"`
 	// Ephemeral means that a failed node is replaced, not repaired.

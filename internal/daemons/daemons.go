@@ -150,6 +150,9 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 		Linked: z.conn.linked(&cfg), CheckSpace: z.conn.checkSpace,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(), Access: resources, HubKey: z.Daemon.HubKey.Sealing,
 		FindCall: z.Daemon.FindCall, Copying: z.Daemon.Catalog.Copying, Place: cfg.place(),
+		AdmitAsync: func(ctx context.Context, inv *api.Invocation) error {
+			return deps.Async.Admit(ctx, z.Daemon.Catalog, inv)
+		},
 	})
 	if err == nil {
 		err = z.addCertificates(gw)
@@ -435,13 +438,21 @@ func (c *NodeConfig) acceleratorRemarks(isolation string, root fs.FS) (out []wir
 func (n *Node) startRuntimes(cfg *NodeConfig, deps *noded.Deps) error {
 	pc := cfg.process(n.log)
 	pc.Env = []string{"RUBATO_CURRENT_ZONE=" + cfg.Node.Zone, "RUBATO_CURRENT_SITE=" + cmp.Or(cfg.Site, api.HubName)}
+	if cfg.Dev {
+		pc.Env = append(pc.Env, "RUBATO_DEV=1")
+	}
 	p, err := process.New(pc)
 	if err != nil {
 		return err
 	}
 	n.runtimes = append(n.runtimes, p)
 	n.conn.health.Static = append(health.SandboxRemarks(p), cfg.acceleratorRemarks(p.Isolation(), os.DirFS("/"))...)
-	if !cfg.NoPrestart {
+	if why := p.BelowFloor(); why != nil {
+		cfg.Node.Node.Restrictions.BelowFloor = true
+		remark := health.FloorRemark(why)
+		n.conn.health.Static = append(n.conn.health.Static, remark)
+		n.log.Error("this node "+remark.Problem, "fix", remark.Fix)
+	} else if !cfg.NoPrestart {
 		p.Prestart("python3") // takes little memory, and the first call of many functions needs it
 	}
 	deps.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: p}

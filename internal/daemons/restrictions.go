@@ -25,7 +25,7 @@ type RestrictionsConfig struct {
 }
 
 func defaultRestrictions() RestrictionsConfig {
-	return RestrictionsConfig{MinIsolation: api.IsolationProcess, HostNetwork: true, Wasm: true, Accelerators: true}
+	return RestrictionsConfig{MinIsolation: api.IsolationLandlock, HostNetwork: true, Wasm: true, Accelerators: true}
 }
 
 // DefaultGVisor is the setting gvisor for untrusted tenants.
@@ -52,6 +52,8 @@ func (c *NodeConfig) restrictions() *api.Restrictions {
 	}
 	if c.MinIsolation != api.IsolationProcess {
 		r.MinIsolation = c.MinIsolation
+	} else if c.GVisor != "" { // it would hide the node's files from a function that needs them
+		r.MinIsolation = api.IsolationNamespaces
 	}
 	for _, entry := range c.Closed {
 		if isRange(entry) {

@@ -4,24 +4,13 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
-
-	"github.com/rubato-faas/rubato/api"
 )
 
 // On Azure, App Service tells a function in headers who has logged in, and visitors cannot set them. So they must not
-// be able to here. Callers of a private function have a token, and may be a login proxy.
+// be able to here, whatever starts the function. Callers of a private function have a token, and may be a login proxy.
 
 // azureIdentity matches the names of those headers. CGI and WSGI do not tell '_' from '-'.
 var azureIdentity = regexp.MustCompile(`(?i)^x[-_]ms[-_](client[-_]principal|token[-_])`)
-
-// isAzure reports whether a function is a project of Azure Functions, as "rubato deploy" starts it.
-func isAzure(fn *api.Function) bool {
-	if fn.Web == nil {
-		return false
-	}
-	return strings.HasPrefix(fn.Handler, "rubato_azure.") ||
-		strings.Contains(fn.Web.Command, "FUNCTIONS_CUSTOMHANDLER_PORT")
-}
 
 // dropAzureIdentity removes from h what a visitor claims about its login. It keeps what a trusted proxy sends.
 func (v *urlRequest) dropAzureIdentity(h http.Header) {
@@ -29,7 +18,7 @@ func (v *urlRequest) dropAzureIdentity(h http.Header) {
 		return
 	}
 	for name := range h {
-		if azureIdentity.MatchString(name) {
+		if strings.HasPrefix(name, "X") && azureIdentity.MatchString(name) {
 			delete(h, name)
 		}
 	}

@@ -38,6 +38,8 @@ type Config struct {
 	// Domain is the wildcard domain: each function is the root of a name below it. See target.label.
 	Domain       string `koanf:"domain" doc:"wildcard domain; each function is served at NAME.DOMAIN"`
 	DomainTenant string `koanf:"domain_tenant" doc:"tenant of NAME.DOMAIN; others use NAME--TENANT.DOMAIN"`
+	// SameOriginTenants share the origin of /function/ with DomainTenant: see sharedOrigin.
+	SameOriginTenants []string `koanf:"same_origin_tenants" doc:"further tenants with cookies under /function/; *: all"`
 	// CustomDomains has the function of each custom host name.
 	CustomDomains map[string]string `koanf:"custom_domains" doc:"custom host names: {HOST: NAME[:QUALIFIER][.TENANT]}"`
 	// Certificates are for the host names of functions. The owner of the listener loads them.
@@ -76,6 +78,10 @@ func (c Config) Validate() error {
 	v.Require(wrong == nil, "trusted_proxies %v", wrong)
 	_, wrong = newHostNames(c)
 	v.Add(wrong)
+	for _, tenant := range c.SameOriginTenants {
+		v.Require(tenant == "*" || api.CheckName("tenant", tenant) == nil,
+			"same_origin_tenants %q: want the name of a tenant, or *", tenant)
+	}
 	v.Require(c.MaxInFlight > 0 && c.MaxTenantInFlight > 0, "max_in_flight and max_tenant_in_flight: want more than 0")
 	v.Require(c.BodyGrace > 0, "body_grace %v: want more than 0", c.BodyGrace)
 	v.Require(c.MaxBodyBytes >= 2*api.MaxPayloadBytes, "max_body_bytes %d: want at least %d, two of the largest payloads",

@@ -23,3 +23,17 @@ func TestAPrivateFunctionHasNoPublicVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyADeploymentThatClosesAFunctionClosesItsAliases(t *testing.T) {
+	for status, named := range map[int][]string{200: nil, 401: {api.NamedCloses}} {
+		d := newFixture(t, "on")
+		d.publish(api.HTTP{})
+		d.z.Versions = map[string]api.Published{"acme/open": {
+			Versions: []api.Function{d.z.Deployed["acme/open"]}, Aliases: []api.Alias{{Name: "live", Version: 1}},
+		}}
+		d.z.Put(api.Function{Tenant: "acme", Name: "open", Version: 2, Extras: api.Extras{Named: named}})
+		for _, name := range []string{"open:1", "open:live"} {
+			d.want(d.do("POST", "/function/"+name+".acme", "", ""), status, "")
+		}
+	}
+}

@@ -37,6 +37,7 @@ type urlRequest struct {
 	queued       bool
 	dedicated    bool   // the request came to the function's own host name; prefix is ""
 	host         string // that name, if dedicated
+	foreign      bool   // see sharedOrigin
 	names        *hostNames
 	remoteAddr   string       // the caller's IP address
 	trustedPeer  bool         // the connection comes from a trusted proxy
@@ -65,6 +66,7 @@ type functionURLs struct {
 	calls     *Calls
 	pacer     httpio.Pacer
 	names     *hostNames
+	origin    *sharedOrigin
 	proxies   trustedProxies
 }
 
@@ -154,6 +156,10 @@ func (u *functionURLs) authenticate(r *http.Request, v *urlRequest) (Identity, e
 	}
 	fn, exists := u.finder.version(v.tenant+"/"+v.name, v.qualifier)
 	public := fn.HTTP != nil && fn.HTTP.Public
+	v.foreign = !v.dedicated && u.origin.isForeign(v.tenant)
+	if v.foreign { // here, so that they become no affinity key either
+		r.Header.Del("Cookie")
+	}
 	v.fn, v.preflight = fn, isPreflight(r) && hasCORS(fn.HTTP) // browsers send no credentials with it
 	switch {
 	case v.preflight && (own || public || allows(fn.HTTP, r.Header.Get("Origin"))):

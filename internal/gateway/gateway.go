@@ -48,6 +48,8 @@ type Deps struct {
 	Linked func(context.Context) error
 	// CheckSpace fails with api.ErrNoSpace while uploads and asynchronous calls must be rejected. It may be nil.
 	CheckSpace func() error
+	// AdmitAsync rejects an asynchronous call that its caller should rather keep. It may be nil.
+	AdmitAsync func(context.Context, *api.Invocation) error
 	// FindCall looks up an asynchronous call in other regions, and returns nil while it is pending. It may be nil.
 	FindCall func(context.Context, admin.CallLookup) (*wire.Response, error)
 	// Copying reports whether a function waits for its code at this site, and whether it is public. It may be nil.
@@ -114,7 +116,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		invoker: deps.Invoker, finder: finder, zone: deps.Zone, admin: deps.Admin, admission: admission, objects: objects,
 		results: deps.Results, pacer: pacer, log: deps.Log, tracer: deps.Tracer, metrics: metrics, byFunction: byFunction,
 		sketchers: sketchers{finder: finder, by: map[functionName]*sketcher{}}, recorder: recorder,
-		findCall: deps.FindCall, writes: newWriteGate(),
+		findCall: deps.FindCall, admitAsync: deps.AdmitAsync, writes: newWriteGate(),
 	}
 	models := &models{cfg.Models, finder, deps.Zone, deps.Admin}
 	g := &Gateway{
@@ -122,6 +124,7 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 		Limits: limits, Objects: objects,
 		urls: &functionURLs{
 			auth: auth, admission: admission, finder: finder, calls: calls, pacer: pacer, names: names, proxies: proxies,
+			origin: newSharedOrigin(&cfg, &deps),
 		},
 		llm:    &modelRoutes{models: models, auth: auth, admission: admission, calls: calls},
 		routes: map[string]Route{}, mux: http.NewServeMux(),

@@ -53,6 +53,7 @@ func newFixture(t testing.TB, auth string) *fixture {
 	d.admin = admintest.New("test", d.z.Query)
 	d.cfg, d.access = DefaultConfig(), accesstest.New()
 	d.cfg.Auth = auth
+	d.cfg.SameOriginTenants = []string{"acme"}
 	d.cfg.Tokens = []Token{{Token: acmeToken, Tenant: "acme", AccessKey: "acme-key"}, {Token: otherToken, Tenant: "other"},
 		{Token: opToken, Tenant: "ops", Operator: true}}
 	d.rewire(t)

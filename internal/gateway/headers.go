@@ -66,9 +66,7 @@ func (v *urlRequest) requestHeader(r *http.Request) http.Header {
 	if isWorker(&v.fn) {
 		v.setWorkerHeaders(h)
 	}
-	if isAzure(&v.fn) {
-		v.dropAzureIdentity(h)
-	}
+	v.dropAzureIdentity(h)
 	return h
 }
 
@@ -96,6 +94,7 @@ func (v *urlRequest) copyResponseHeader(to, from http.Header) {
 	for k, values := range from {
 		switch {
 		case isHop(from, k) || gatewayHeaders[k] || hostWide[k] && !v.dedicated:
+		case v.foreign && k == "Set-Cookie":
 		case hasCORS(v.fn.HTTP) && strings.HasPrefix(k, "Access-Control-"): // the settings decide
 		case k == "Vary":
 			to[k] = append(to[k], values...)
@@ -108,6 +107,9 @@ func (v *urlRequest) copyResponseHeader(to, from http.Header) {
 		default:
 			to[k] = values
 		}
+	}
+	if v.foreign {
+		to.Add("Content-Security-Policy", sandboxPolicy) // browsers enforce the function's own policy as well
 	}
 	if !v.dedicated && to.Get("X-Content-Type-Options") == "" {
 		to.Set("X-Content-Type-Options", "nosniff") // text that users sent must not become a page of the shared host

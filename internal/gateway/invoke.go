@@ -23,18 +23,19 @@ import (
 
 // Calls runs the invocations of all APIs.
 type Calls struct {
-	invoker   Invoker
-	writes    *fair.Gate
-	findCall  func(context.Context, admin.CallLookup) (*wire.Response, error) // see Deps
-	finder    Finder
-	zone      string
-	admin     *admin.Client
-	admission *Admission
-	objects   *Objects
-	results   objectstore.Store // see Deps
-	pacer     httpio.Pacer
-	log       *slog.Logger
-	tracer    trace.Tracer // nil if traces are off
+	invoker    Invoker
+	writes     *fair.Gate
+	findCall   func(context.Context, admin.CallLookup) (*wire.Response, error) // see Deps
+	admitAsync func(context.Context, *api.Invocation) error                    // see Deps
+	finder     Finder
+	zone       string
+	admin      *admin.Client
+	admission  *Admission
+	objects    *Objects
+	results    objectstore.Store // see Deps
+	pacer      httpio.Pacer
+	log        *slog.Logger
+	tracer     trace.Tracer // nil if traces are off
 
 	metrics    *metrics
 	byFunction *functionMetrics
@@ -77,7 +78,7 @@ func (s *Calls) serve(w http.ResponseWriter, r *http.Request, c Caller,
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	case inv.Async:
-		if err := s.queue(r.Context(), inv); err != nil {
+		if err := s.queueIfAdmitted(r.Context(), inv); err != nil {
 			s.recorder.rejected(r, c, inv, err)
 			return err
 		}
@@ -265,6 +266,17 @@ func (s *Calls) run(
 // caller's retry would run the call twice. The excess therefore waits unwritten, for longer than JetStream's election.
 func newWriteGate() *fair.Gate {
 	return &fair.Gate{Least: 16, Target: 500 * time.Millisecond, MaxWait: 15 * time.Second}
+}
+
+// queueIfAdmitted is queue for a caller who learns of a rejection. S3 stores drop the events that are rejected.
+func (s *Calls) queueIfAdmitted(ctx context.Context, inv *api.Invocation) error {
+	if s.admitAsync != nil {
+		if err := s.admitAsync(ctx, inv); err != nil {
+			s.discard(s.objects.store, inv.PayRef)
+			return notStarted{err}
+		}
+	}
+	return s.queue(ctx, inv)
 }
 
 // queue stores an asynchronous call.

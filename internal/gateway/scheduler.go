@@ -105,7 +105,7 @@ func (c Finder) Resolve(tenant, name, qualifier string) (f api.Function, publish
 
 // version finds the version of a function that a function URL means, because each has its own settings. If an alias has
 // two, it is the first one. Then it is public only if both are, and the caller headers of both count. No version of
-// a private function is public.
+// a private or closed function is public.
 func (c Finder) version(id, qualifier string) (fn api.Function, exists bool) {
 	newest, exists := c.Function(id)
 	published := c.Published(id)
@@ -127,7 +127,7 @@ func (c Finder) version(id, qualifier string) (fn api.Function, exists bool) {
 	if second.HTTP != nil {
 		other = *second.HTTP
 	}
-	s.Public = s.Public && other.Public && !published.Controls.Private
+	s.Public = s.Public && other.Public && !published.Controls.Private && !newest.Closes()
 	s.CallerHeaders = slices.Concat(s.CallerHeaders, other.CallerHeaders)
 	fn.HTTP = &s
 	return fn, true

@@ -53,7 +53,7 @@ func TestVisitorsCannotWriteWhatWorkersTrust(t *testing.T) {
 		{"visitor of a forwarding handler", forwarding, []string{"10.0.0.9"}, login, anonymous},
 		{"login proxy", forwarding, []string{peer}, login, loggedIn},
 		{"private Azure function", api.Extras{Web: forwarding.Web}, nil, login, loggedIn},
-		{"other public server", api.Extras{Web: express.Web, HTTP: public}, nil, login, loggedIn},
+		{"other public server", api.Extras{Web: express.Web, HTTP: public}, nil, login, anonymous},
 		{"handler", api.Extras{Interpreter: "nodejs"}, nil, nil, headers{"cf-connecting-ip": ""}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -3,6 +3,7 @@ package nodeagent
 import (
 	"math"
 	"slices"
+	"time"
 )
 
 // pool holds a node's sandboxes, in the order of their creation. Only add and remove change it. Callers that remove
@@ -67,4 +68,14 @@ func leastUseful(among []*sandboxState, keep *sandboxState) *sandboxState {
 		return s
 	}
 	return longestIdle(among, keep)
+}
+
+// WorksUntil returns when the last of the node's sandboxes may have completed its work in the background.
+func (n *Node) WorksUntil() (last time.Time) {
+	for _, s := range n.pool.all {
+		if s.worksUntil.After(last) {
+			last = s.worksUntil
+		}
+	}
+	return last
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
-// With the manual's recipe, the real PHP keeps sessions, and errors go only to the log. Without it, deploy warns.
+// With the manual's recipe, the real PHP keeps sessions, and errors go only to the log.
 func TestCompatPHPGuide(t *testing.T) {
 	needtest.Programs(t, "php", "curl")
 	const script = `
@@ -22,13 +22,9 @@ mkdir -p site/public
 echo '<?php session_start(); echo @++$_SESSION["visits"];' >site/public/count.php
 echo '<?php function connect($password) { throw new Exception("down"); } connect("swordfish");' >site/public/fail.php
 
-[[ $(rubato deploy bare ./site --command 'php -S 0.0.0.0:$PORT -t public' 2>&1) == *'no php.ini'* ]]
-[[ $(get bare/fail.php) == *swordfish* ]]
-
-[[ $(eval "$RECIPE" 2>&1) != *'no php.ini'* ]]
+eval "$RECIPE"
 [[ $(get site/fail.php) == :500 ]]
 [[ "$(get site/count.php) $(get site/count.php)" == '1:200 2:200' ]]
-[[ $(get site/php.ini) == *:404 ]]
 until rubato logs site | grep 'Exception: down'; do ((SECONDS < 60)); sleep 0.2; done
 `
 	addr, _ := up(t, "--nodes", "1")

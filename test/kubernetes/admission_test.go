@@ -18,7 +18,8 @@ import (
 
 // render returns the chart's manifests with these values.
 func render(values string) (string, error) {
-	return run(values, "helm", "template", "rubato", chart, "--namespace=default", "--set=image=rubato", "-f", "-")
+	return run(values, "helm", "template", "rubato", chart, "--namespace=default", "--set=image=rubato", "-f", "-",
+		"--set=poolDefaults.profile=landlock")
 }
 
 const everything = `

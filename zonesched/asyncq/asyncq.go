@@ -97,6 +97,8 @@ type Queue struct {
 	log      *slog.Logger
 	usage    usage
 	written  written
+	streaks  streaks
+	probes   probes
 	level    *fair.Level         // of the records
 	counting *semaphore.Weighted // held while usage is updated
 	clock    atomic.Pointer[serverClock]
@@ -122,6 +124,7 @@ func Open(
 		return nil, fmt.Errorf("asyncq open: %w", err)
 	}
 	q := &Queue{cfg: cfg, js: js, bodies: bodies, log: log, reads: semaphore.NewWeighted(maxReads), window: newWindow()}
+	q.streaks.of = map[string]streak{}
 	q.counting = semaphore.NewWeighted(1)
 	q.deletes = semaphore.NewWeighted(maxDeletes(js.Conn(), cfg.Replicas))
 	q.unreachable.Interval, q.dropping.Interval = time.Minute, time.Second

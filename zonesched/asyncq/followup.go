@@ -87,6 +87,7 @@ func (c *completed) followUp(ctx context.Context) error {
 		}
 	}
 	if plan.Code == api.CodeOK {
+		c.q.noteSuccess(ctx, versionOf(c.catalog, c.inv))
 		return c.q.Letters.Release(ctx, c.inv) // a dead letter still needs its inputs
 	}
 	payload, err := load(ctx, c.q.bodies, c.inv.PayRef, c.inv.Payload)
@@ -100,7 +101,11 @@ func (c *completed) followUp(ctx context.Context) error {
 		return err
 	}
 	l := deadletter.Letter{Attempts: c.Call.Attempts(a), Code: plan.Code, Reason: plan.Reason, Response: string(a.Result)}
-	return c.q.addLetter(ctx, c.inv, payload, l, false)
+	if err := c.q.addLetter(ctx, c.inv, payload, l, false); err != nil {
+		return err
+	}
+	c.q.noteFailure(ctx, versionOf(c.catalog, c.inv), c.q.Letters.QuotaUsed(c.inv.Tenant))
+	return nil
 }
 
 // callDestination queues the call that follows, or makes it a dead letter, unless either has been done.
@@ -190,12 +195,12 @@ func load(ctx context.Context, from objectstore.Store, key string, inline []byte
 	return io.ReadAll(body)
 }
 
-// addLetter stores a dead letter. If there is no capacity, it drops the letter, or with force returns an error that
-// leads to a retry.
+// addLetter stores a dead letter, also above the quota, unless that is 0. If the bucket is full, it drops the letter,
+// or with force returns an error that leads to a retry.
 func (q *Queue) addLetter(
 	ctx context.Context, inv *api.Invocation, payload []byte, l deadletter.Letter, force bool,
 ) error {
-	added, err := q.Letters.Add(ctx, inv, payload, l, force)
+	added, err := q.Letters.Add(ctx, inv, payload, l, force || q.cfg.DeadLetters.MaxCount > 0)
 	switch {
 	case added:
 		q.Counters.DeadLetters.Add(1)

@@ -167,19 +167,6 @@ func TestDestinationThatCannotBeCalled(t *testing.T) {
 	}
 }
 
-func TestFullQuotaIsCounted(t *testing.T) {
-	t.Parallel()
-	c := newBed(t, func(c *Config) { c.DeadLetters.MaxCount = 1 }).lead(nil)
-	for _, id := range []string{"i1", "i2"} {
-		c.accept(id)
-		c.run("f", boom)
-		c.empty()
-	}
-	if l := c.drained(); len(l) != 1 || l[0].ID != "i1" || c.q.Counters.Dropped.Load() != 1 {
-		t.Errorf("dead letters %+v, and %d dropped", l, c.q.Counters.Dropped.Load())
-	}
-}
-
 // crash lets a leader do a number of writes, and fails all further ones.
 type crash struct{ left atomic.Int64 }
 

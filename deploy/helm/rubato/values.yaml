@@ -62,8 +62,8 @@ pools:
 
 poolDefaults:
   replicas: 1
-  # How functions are isolated: landlock, userNamespaces or privileged.
-  profile: landlock
+  # Required. How functions are isolated: userNamespaces, privileged, or landlock for tenants that trust each other.
+  # profile: userNamespaces
   # Hardware class of equally fast nodes. The default is the pool's name.
   class: ""
   # For a pool on unequal hosts: each node derives its class from its CPU, accelerator and quota instead.

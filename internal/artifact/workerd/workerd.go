@@ -29,7 +29,7 @@ const (
 	Name = "workerd"
 	// Command starts the package. Gateways recognize a Worker by the word workerd in it. Deployed versions are
 	// recognized by all of it, so it must not change.
-	Command = "exec sh rubato-workerd.sh"
+	Command = api.WorkerdCommand
 	// MemoryMB is the default limit: Cloudflare's 128 MB for a Worker, and as much for the runtime.
 	MemoryMB = 256
 )

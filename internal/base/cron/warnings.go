@@ -10,8 +10,8 @@ import (
 	gocron "github.com/netresearch/go-cron"
 )
 
-// Warnings reports where an expression probably does not mean what its author expects. Stored schedules rely on its
-// current meaning. An invalid expression has no warnings.
+// Warnings reports where an expression probably does not mean what its author expects. New schedules are rejected for
+// that, and stored ones rely on its current meaning. An invalid expression has no warnings.
 func Warnings(expression string) (warnings []string) {
 	fields := split(expression)
 	if _, err := parse(fields, time.UTC); err != nil || len(fields) != 5 || fields[0] == "@every" {
@@ -20,7 +20,8 @@ func Warnings(expression string) (warnings []string) {
 	day, weekday := fields[2], fields[4]
 	if (day[0] == '*' || weekday[0] == '*') && !isWildcard(day) && !isWildcard(weekday) {
 		warnings = append(warnings, fmt.Sprintf("it fires if either the day of month (%s) or the day of week (%s) "+
-			"matches; crontab would require both, because one begins with *", day, strings.ToUpper(weekday)))
+			"matches; crontab would require both, because one begins with *. Write a range instead of * if you "+
+			"mean either, or else check the date in the function", day, strings.ToUpper(weekday)))
 	}
 	for part := range strings.SplitSeq(weekday, ",") {
 		if got, want := weekdays(part), steppedWeekdays(part); want != 0 && got != want {

@@ -83,9 +83,18 @@ func TestFindings(t *testing.T) {
 			g[b].Report.Unisolated = report.VersionList{Names: []string{"t/f:1", "t/g:4"}, More: 3}
 			g[b].Report.UnisolatedOnRequest.Names = []string{"t/h:2"}
 		}, nil, []string{
-			"WARNING  function t/f:1, t/g:4: runs without isolation", "SKIPPED  3 more versions without isolation",
-			"NOTE     function t/h:2: runs without isolation, as requested",
+			"WARNING  function t/f:1, t/g:4: was deployed without isolation", "SKIPPED  3 more versions without isolation",
+			"NOTE     function t/h:2: has --isolation process",
 		}, 1},
+		{"before an upgrade from 0.11.0", func(g []gatewayResponse) {
+			for i := range g {
+				g[i].Report.UnisolatedOnRequest.Names = []string{"t/h:2"}
+				g[i].Report.Nodes[0].Live = true
+				g[i].Report.Nodes[0].HealthCheck = &wire.HealthCheck{Version: "0.11.0", Remarks: []wire.Remark{
+					{Advice: true, Problem: "functions are not isolated from each other, and have all access of the node's user"},
+				}}
+			}
+		}, nil, []string{"WARNING  function t/h:2: has --isolation process", "will reject all but WASM"}, 3},
 		{"Lambda's tenant isolation", func(g []gatewayResponse) {
 			shared := api.Function{Tenant: "t", Name: "f", Version: 1}
 			shared.Kept = map[string]string{"TenancyConfig": `{"TenantIsolationMode":"PER_TENANT"}`}

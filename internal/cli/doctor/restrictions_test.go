@@ -49,9 +49,8 @@ func TestRestrictionFindings(t *testing.T) {
 			}
 		}, []string{"scheduler edge/b: does not know the restrictions"}, 1},
 		{"stored versions", func(r *report.Report, _ *report.Node) {
-			r.Unisolated.Names = []string{"t/old:1"}
 			r.AddRestrictions(wasm, noWasm)
-		}, []string{"function t/w:2: is not allowed on any node", "! t/old"}, 1},
+		}, []string{"function t/w:2: is not allowed on any node"}, 1},
 		{"another zone may allow it", func(r *report.Report, _ *report.Node) {
 			r.Zones = append(r.Zones, coordinator.ZoneStatus{Name: "core", State: "live"})
 			r.AddRestrictions(wasm, noWasm)

@@ -173,30 +173,3 @@ func (c *checker) tokens() {
 				"still works in the others, and can deploy to all.")
 	}
 }
-
-// isolation reports the versions that run without isolation in a zone.
-func (c *checker) isolation(r *report.Report) {
-	for _, name := range r.SharedByTenants.Names {
-		c.add(severityWarning, "function "+name,
-			"has AWS Lambda's TenancyConfig, but the calls of all its tenants share sandboxes",
-			"One tenant can see what another has left in memory or in /tmp. Create one function for each, and "+
-				"delete this one.")
-	}
-	if more := r.SharedByTenants.More; more > 0 {
-		c.skipped("%d more versions with AWS Lambda's TenancyConfig.", more)
-	}
-	if r.Restrictions != nil && r.Restrictions.Isolates {
-		return
-	}
-	for _, name := range r.Unisolated.Names {
-		c.add(severityWarning, "function "+name,
-			"runs without isolation, because it was deployed before or during an upgrade", UnisolatedFix)
-	}
-	for _, name := range r.UnisolatedOnRequest.Names {
-		c.add(severityNote, "function "+name, "runs without isolation, as requested with --isolation process",
-			"It has the file access of the node's user. To isolate it, redeploy it with --isolation \"\".")
-	}
-	if more := r.Unisolated.More + r.UnisolatedOnRequest.More; more > 0 {
-		c.skipped("%d more versions without isolation. \"rubato functions NAME\" lists them for one function.", more)
-	}
-}

@@ -42,19 +42,25 @@ func (p *Plan) coordinatorSettings(name string) *coordinatorSettings {
 
 // nodeSettings are the settings of a machine's node that differ from the defaults.
 type nodeSettings struct {
-	UntrustedTenants bool   `yaml:"untrusted_tenants"`
-	GVisor           string `yaml:"gvisor"`
-	FairCPU          bool   `yaml:"fair_cpu,omitempty"`
-	SandboxDiskMB    int    `yaml:"sandbox_disk_mb,omitempty"`
-	MinWarmPercent   int    `yaml:"min_warm_percent,omitempty"`
+	MinIsolation     string  `yaml:"min_isolation,omitempty"`
+	UntrustedTenants bool    `yaml:"untrusted_tenants,omitempty"`
+	GVisor           *string `yaml:"gvisor,omitempty"`
+	FairCPU          bool    `yaml:"fair_cpu,omitempty"`
+	SandboxDiskMB    int     `yaml:"sandbox_disk_mb,omitempty"`
+	MinWarmPercent   int     `yaml:"min_warm_percent,omitempty"`
 }
 
 // nodeSettings returns nil if a machine needs none.
 func (p *Plan) nodeSettings(name string) *nodeSettings {
-	if p.Untrusted == nil || !slices.Contains(p.Machines[name].Roles, allinone.RoleNode) {
+	switch {
+	case !slices.Contains(p.Machines[name].Roles, allinone.RoleNode):
+		return nil
+	case p.Untrusted == nil && p.JoinedSiteOf(name) != "": // its default is process
+		return &nodeSettings{MinIsolation: api.IsolationLandlock}
+	case p.Untrusted == nil:
 		return nil
 	}
-	s := &nodeSettings{UntrustedTenants: true, GVisor: p.Untrusted.GVisor}
+	s := &nodeSettings{UntrustedTenants: true, GVisor: &p.Untrusted.GVisor}
 	if p.Untrusted.Limits {
 		s.FairCPU, s.SandboxDiskMB, s.MinWarmPercent = true, sandboxDiskMB, minWarmPercent
 	}
@@ -73,6 +79,9 @@ func (p *Plan) distrust(name string, text []byte) ([]byte, error) {
 	if s := p.nodeSettings(name); s != nil {
 		setUnless(nil, "node", "untrusted_tenants", true)
 		setUnless(nil, "node", "gvisor", s.GVisor)
+		if has.Node["min_isolation"] == api.IsolationLandlock { // as in a join file
+			setUnless(nil, "node", "min_isolation", api.IsolationNamespaces)
+		}
 		setUnless(has.Node, "node", "fair_cpu", s.FairCPU)
 		setUnless(has.Node, "node", "sandbox_disk_mb", s.SandboxDiskMB)
 		setUnless(has.Node, "node", "min_warm_percent", s.MinWarmPercent)

@@ -246,6 +246,9 @@ func (c *Config) Derive(file string) error {
 	n.Node.Node.LimitAccelerator = c.LimitAccelerator
 	n.Node.Node.Class, n.Node.Node.Tags = c.Class, c.Tags
 	n.Node.Peers = c.nodePeers()
+	if c.Joined { // nobody may be able to reach a site that an upgrade stops, so only new join files raise it
+		n.MinIsolation = api.IsolationProcess
+	}
 	n.S3Stores = slices.Clone(c.S3Stores)
 	for i, store := range n.S3Stores {
 		if store.CAFile != "" && !filepath.IsAbs(store.CAFile) {

@@ -69,3 +69,12 @@ func namespacesFix(why error, root fs.FS) string {
 	}
 	return ""
 }
+
+// FloorRemark is about a machine that has less isolation than its node's settings demand.
+func FloorRemark(why error) wire.Remark {
+	return wire.Remark{
+		Urgent: true, Problem: "rejects all functions but WASM modules: " + why.Error(),
+		Fix: `See "Functions are not isolated" in docs/guides/troubleshooting.md. If everybody who may deploy may also ` +
+			"read the machine's keys, lower the node setting instead.",
+	}
+}

@@ -59,7 +59,7 @@ type Report struct {
 	// for that. UnisolatedOnRequest are those with the isolation "process".
 	Unisolated          VersionList `json:"unisolated,omitzero"`
 	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
-	// SharedByTenants are the newest and published versions with AWS Lambda's TenancyConfig, which has no effect.
+	// SharedByTenants are the newest and published versions with AWS Lambda's TenancyConfig, which nodes reject.
 	SharedByTenants VersionList `json:"shared_by_tenants,omitzero"`
 	// Restrictions is nil from releases without restrictions of nodes.
 	Restrictions *Restrictions `json:"restrictions,omitempty"`
@@ -146,7 +146,7 @@ func (r *Report) AddUnisolated(versions []*api.Function) {
 	}
 	r.Unisolated = list(false)
 	r.UnisolatedOnRequest = list(true)
-	r.SharedByTenants = listVersions(versions, func(f *api.Function) bool { return f.Kept["TenancyConfig"] != "" })
+	r.SharedByTenants = listVersions(versions, func(f *api.Function) bool { return f.Kept[api.KeptTenancy] != "" })
 }
 
 func listVersions(versions []*api.Function, match func(*api.Function) bool) VersionList {

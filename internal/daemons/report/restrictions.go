@@ -12,8 +12,6 @@ import (
 type Restrictions struct {
 	// Forbidden are the newest and the published versions that no node of the zone allows, at most MaxListed.
 	Forbidden []Forbidden `json:"forbidden,omitempty"`
-	// Isolates: the zone has nodes, and all of them isolate every function.
-	Isolates bool `json:"isolates,omitempty"`
 }
 
 // Forbidden is a version that may run in a zone, but that no node there allows.
@@ -36,9 +34,6 @@ func (r *Report) AddRestrictions(versions []*api.Function, nodes []zoneview.Node
 	if r.Restrictions = out; len(distinct) == 0 {
 		return
 	}
-	out.Isolates = !slices.ContainsFunc(distinct, func(n *api.Restrictions) bool {
-		return n.Floor() == api.IsolationProcess
-	})
 	forbidden, _ := firstVersions(versions, func(f *api.Function) bool {
 		allows := func(n *api.Restrictions) bool { return n.Forbids(f) == "" }
 		return !f.IsModel() && api.ZoneAllowed(f.Sites, r.Zone) && !slices.ContainsFunc(distinct, allows)

@@ -59,6 +59,10 @@ func (fs *functions) findVersion(r *request) (f api.Function, published bool, er
 
 // deploy makes f the newest version of its function, and returns its configuration.
 func (fs *functions) deploy(r *request, f *api.Function, publish bool) (any, error) {
+	before, _ := fs.finder.Function(f.ID()) // empty for a new function
+	if err := checkProtections(&before, f); err != nil {
+		return nil, err
+	}
 	f.ModifiedMs = time.Now().UnixMilli()
 	err := fs.deployer.Deploy(r.Context(), f, r.RequestID)
 	if err == nil && publish {
@@ -87,10 +91,6 @@ func (fs *functions) create(r *request) (any, error) {
 	}
 	if s.Runtime == nil {
 		return nil, fmt.Errorf("%w: no Runtime: want for example provided.al2023", api.ErrInvalid)
-	}
-	if hasValue(s.TenancyConfig) { // functions that already have it keep it, so that they can be updated
-		return nil, fmt.Errorf("%w: TenancyConfig is not supported, since the calls of all your tenants would share "+
-			"sandboxes. Create one function for each of them instead", api.ErrInvalid)
 	}
 	if err := s.apply(&f); err != nil {
 		return nil, err

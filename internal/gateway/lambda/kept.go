@@ -3,6 +3,7 @@ package lambda
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 
 	"github.com/rubato-faas/rubato/api"
@@ -23,6 +24,24 @@ const (
 	keptCodeKey = "SourceKMSKeyArn"
 	keptKey     = "KMSKeyArn"
 )
+
+// protections are the settings whose owners would rely on an effect, each with what to do instead.
+var protections = [][2]string{
+	{api.KeptTenancy, "the calls of all your tenants would share sandboxes. Create one function for each of them"},
+	{keptKey, "variables would be stored as plain text. Remove the setting, and use rubato secret set"},
+	{keptCodeKey, "the code would be stored unencrypted. Remove the setting"},
+	{keptSigning, "unsigned code would be deployed. Remove the setting"},
+}
+
+// checkProtections rejects those that are new in f. A function that has one may keep it, so that it can be updated.
+func checkProtections(before, f *api.Function) error {
+	for _, p := range protections {
+		if name := p[0]; f.Kept[name] != "" && f.Kept[name] != before.Kept[name] {
+			return fmt.Errorf("%w: %s is not supported, since %s", api.ErrInvalid, name, p[1])
+		}
+	}
+	return nil
+}
 
 // keptObject is a setting that is an object. defaultJSON is what AWS returns for functions without the setting.
 type keptObject struct {

@@ -1,9 +1,11 @@
 package lambda
 
 import (
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -31,8 +33,22 @@ func TestLambdaGivesSettingsBack(t *testing.T) {
 		TracingConfig: &types.TracingConfig{Mode: types.TracingModeActive},
 		VpcConfig:     &types.VpcConfig{SecurityGroupIds: []string{"sg-1"}, SubnetIds: []string{}},
 	}
-	if _, err := c.CreateFunction(t.Context(), &in); err != nil {
+	if _, err := c.CreateFunction(t.Context(), &in); !strings.Contains(fmt.Sprint(err), "KMSKeyArn is not supported") {
+		t.Fatalf("with new protections: %v", err)
+	}
+	plain := in
+	plain.CodeSigningConfigArn, plain.KMSKeyArn = nil, nil
+	plain.Code = &types.FunctionCode{ZipFile: in.Code.ZipFile}
+	if _, err := c.CreateFunction(t.Context(), &plain); err != nil {
 		t.Fatal(err)
+	}
+	if _, err := c.UpdateFunctionConfiguration(t.Context(), &sdk.UpdateFunctionConfigurationInput{
+		FunctionName: name, KMSKeyArn: arn,
+	}); err == nil {
+		t.Error("an update has added a key")
+	}
+	for setting, value := range map[string]*string{keptKey: arn, keptCodeKey: arn, keptSigning: signing} {
+		d.z.deployed["acme/g"].Kept[setting] = strconv.Quote(*value) // as an earlier release has stored them
 	}
 	read := func() *sdk.GetFunctionOutput {
 		t.Helper()

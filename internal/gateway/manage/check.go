@@ -74,11 +74,18 @@ type startFailure struct {
 }
 
 func newStartCheck(z zones, f *api.Function, sites []string, mode checkMode) *startCheck {
-	c := &startCheck{zones: z, id: rand.Text(), f: *f, mode: mode, sites: sites, views: map[string]zoneview.Stage{}}
-	if f.Runtime == api.RuntimeProcess {
-		c.f.HoldMemory, c.f.Isolated = true, true // as the coordinators will
+	return &startCheck{
+		zones: z, id: rand.Text(), f: *asStored(f), mode: mode, sites: sites, views: map[string]zoneview.Stage{},
 	}
-	return c
+}
+
+// asStored returns a copy of a new version with what the coordinators will add.
+func asStored(f *api.Function) *api.Function {
+	stored := *f
+	if f.Runtime == api.RuntimeProcess {
+		stored.HoldMemory, stored.Isolated = true, true
+	}
+	return &stored
 }
 
 // run fails if the version does not start. skipped says why no zone could test it; it is empty if the version has

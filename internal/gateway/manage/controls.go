@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
@@ -86,21 +87,37 @@ func (z zones) await(ctx context.Context, revision uint64, ifOld string) rollout
 	return out
 }
 
-// accessWarnings returns a warning if access to a function differs from what its new version f says.
-func accessWarnings(f *api.Function, known api.Published) []string {
+// markClosing gives a new version api.NamedCloses if it closes its function, or follows one that has.
+func markClosing(before, f *api.Function) {
+	f.Named = slices.DeleteFunc(slices.Clone(f.Named), func(name string) bool { return name == api.NamedCloses })
+	if !f.IsPublic() && (before.IsPublic() || before.Closes()) {
+		f.Named = append(f.Named, api.NamedCloses)
+	}
+	if len(f.Named) == 0 {
+		f.Named = nil
+	}
+}
+
+// accessWarnings returns a warning if a new version f changes the access to others, or differs from them.
+func accessWarnings(before, f *api.Function, known api.Published) []string {
 	var public []string
 	for i := range known.Versions {
 		if v := &known.Versions[i]; v.IsPublic() {
 			public = append(public, fmt.Sprintf("%s:%d", f.Name, v.Version))
 		}
 	}
-	switch private := known.Controls.Private; {
+	versions := "these published versions and their aliases"
+	switch private, list := known.Controls.Private, strings.Join(public, ", "); {
 	case private && f.IsPublic():
 		return []string{fmt.Sprintf("%s is private, so callers still need a token. To open its public versions: "+
 			"rubato private %[1]s --undo", f.Name)}
-	case !private && !f.IsPublic() && len(public) > 0:
-		return []string{fmt.Sprintf("these published versions and their aliases are still public: %s. "+
-			"To close them all: rubato private %s", strings.Join(public, ", "), f.Name)}
+	case private || len(public) == 0:
+	case f.IsPublic() && before.Closes():
+		return []string{fmt.Sprintf("%s are public again: %s", versions, list)}
+	case before.IsPublic() && f.Closes():
+		return []string{fmt.Sprintf("%s now need a token too: %s", versions, list)}
+	case !f.IsPublic() && !f.Closes():
+		return []string{fmt.Sprintf("%s are still public: %s. To close them all: rubato private %s", versions, list, f.Name)}
 	}
 	return nil
 }

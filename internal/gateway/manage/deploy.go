@@ -201,6 +201,11 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 			return nil, err
 		}
 	}
+	markClosing(&before, &f)
+	if r.plan != nil && before.IsPublic() && f.Closes() {
+		return nil, fmt.Errorf("%w: a rollout would leave %s public in its later waves, and after an abort: turn "+
+			"public off with --waves off", api.ErrInvalid, f.Name)
+	}
 	if err := errors.Join(s.validate(&f), unsupported(&f)); err != nil {
 		return nil, err
 	}
@@ -227,6 +232,7 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 		out.Warnings = append(out.Warnings, "it was not checked whether a node can run the function: no reply in time from "+
 			strings.Join(silent, ", "))
 	}
+	out.Warnings = append(out.Warnings, accessWarnings(&before, &f, s.finder.Published(f.ID()))...)
 	out.Warnings = append(out.Warnings, concurrencyNotice(&before, &f)...)
 	if !exists {
 		out.Warnings = append(out.Warnings, s.edgeNotice(r.Context(), &f)...)
@@ -296,8 +302,6 @@ func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) 
 	}
 	unknown := s.zones.unknownZones(ctx, f.Sites, f.Tenant, s.limits.Of(f.Tenant).Zones)
 	out.Name, out.Warnings = f.Name, append(unknown, s.zones.unproxied(ctx, placed)...)
-	out.Warnings = append(out.Warnings, s.zones.raised(ctx, placed)...)
-	out.Warnings = append(out.Warnings, accessWarnings(f, s.finder.Published(f.ID()))...)
 	if skipped != "" {
 		out.Warnings = append(out.Warnings, "the new version was not tested: "+skipped)
 	} else {
@@ -311,7 +315,9 @@ func (s *Functions) commit(r *putRequest, f *api.Function, p *api.Precondition) 
 // api.ErrPrecondition. Deploy sets it to the new version.
 func (s *Functions) Deploy(ctx context.Context, f *api.Function, requestID string) (err error) {
 	base := &api.Precondition{Version: f.Version}
-	f.Version = 0 // the coordinator numbers versions
+	f.Version = 0                          // the coordinator numbers versions
+	before, _ := s.finder.Function(f.ID()) // empty for a new function
+	markClosing(&before, f)
 	if err := s.validate(f); err != nil {
 		return err
 	}

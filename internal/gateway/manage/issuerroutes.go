@@ -75,7 +75,8 @@ func IssuerRisks(i *api.Issuer) []string { return idtoken.Risks(i) }
 
 func (s *issuerRoutes) check(name string, issuer *api.Issuer) error {
 	r := api.Resource{Kind: api.KindIssuer, Name: name, Issuer: issuer}
-	if err := cmp.Or(errors.Join(r.Validate(), idtoken.CheckIssuer(issuer)), s.finder.Ready()); err != nil {
+	malformed := errors.Join(r.Validate(), idtoken.CheckIssuer(issuer))
+	if err := cmp.Or(malformed, idtoken.CheckRules(issuer), s.finder.Ready()); err != nil {
 		return err
 	}
 	if other := s.store.Issuer(issuer.URL, issuer.Audience); other != nil && other.Name != name {

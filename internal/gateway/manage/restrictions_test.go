@@ -16,10 +16,10 @@ func TestDeployKnowsRestrictions(t *testing.T) {
 	nodes["test"] = `[{"zone":"test","mem_mb":1000,"restrictions":{"no_host_network":true}}]`
 	deploy(`,"network":"host"`, 400, "no node of any zone allows function g, so it was not deployed: tenant default is "+
 		"not admitted (node setting tenants); the host network is not allowed (node setting host_network)")
-	deploy(`,"isolation":"process"`, 200, "zone test do not allow the isolation process")
+	deploy(`,"isolation":"process"`, 400, "the isolation process is not allowed")
 	deploy(`,"memory_mb":2000`, 400, "the largest node has 1000 MB")
 
 	nodes["far"] = `[{"mem_mb":1000}]`
-	deploy(`,"network":"host"`, 200, `"version":3`)
+	deploy(`,"network":"host"`, 200, `"version":2`)
 	deploy(`,"network":"host","sites":["test"]`, 400, "no node of zone test allows")
 }

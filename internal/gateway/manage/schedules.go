@@ -156,6 +156,10 @@ func (s *schedules) complete(ctx context.Context, r *api.Resource) error {
 		return fmt.Errorf("%w: tenant %s has %d schedules, the limit: delete one first",
 			api.ErrOverloaded, r.Tenant, MaxSchedules)
 	}
+	isRestored := next.SinceMs != 0 && next.SinceMs != old.SinceMs
+	if surprises := cron.Warnings(next.Cron); len(surprises) > 0 && next.Cron != old.Cron && !isRestored {
+		return fmt.Errorf("%w: cron %q: %s", api.ErrInvalid, next.Cron, strings.Join(surprises, "; "))
+	}
 	if next.Zone, err = s.chooseZone(ctx, &f, next.Zone, old.Zone); err != nil {
 		return err
 	}

@@ -85,6 +85,7 @@ func (z zones) placeable(ctx context.Context, f *api.Function) (silent []string,
 	if len(z.admin.Hosting(f.Sites, f.Tenant)) == 0 && len(f.Sites) > 0 {
 		return nil, z.checkHosts(f.Tenant, f.Sites...)
 	}
+	f = asStored(f)
 	nodes, largest, required := 0, 0, f.Requires()
 	var reasons []string
 	fits := func(ctx context.Context, zone string) bool {

@@ -51,3 +51,12 @@ func (d *Daemon) handOver() {
 		}
 	}
 }
+
+// awaitBackgroundWork waits until no sandbox may work after its last response any more, but not beyond a limit.
+func (d *Daemon) awaitBackgroundWork(limit time.Time) {
+	left := max(time.Until(d.core.WorksUntil()), time.Until(d.boxes.lastClose))
+	if left = min(left, time.Until(limit)); left > 0 {
+		d.log.Info("node waits for the waitUntil of Workers", "at_most", left.Round(time.Second))
+		tasks.Sleep(d.loop.ctx, left)
+	}
+}

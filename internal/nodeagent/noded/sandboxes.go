@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/internal/sandbox/attached"
@@ -30,8 +31,9 @@ type sandboxes struct {
 	log      *slog.Logger
 
 	// Owned by the loop.
-	boxes   map[uint64]*box
-	cancels map[string]context.CancelCauseFunc // of running calls, by ID
+	boxes     map[uint64]*box
+	cancels   map[string]context.CancelCauseFunc // of running calls, by ID
+	lastClose time.Time                          // the latest time that close was given
 }
 
 // box is a sandbox, as the shell sees it.
@@ -148,12 +150,18 @@ func (s *sandboxes) launch(run *wire.Run, b *box, out sandbox.Output) (sandbox.S
 	return starter.StartWith(ctx, fn, s.files.artifactPath(fn.Artifact), out, links)
 }
 
-// close closes a sandbox in the background. Call it on the loop.
-func (s *sandboxes) close(id uint64) {
+// close closes a sandbox in the background, but not before a time. Call it on the loop.
+func (s *sandboxes) close(id uint64, at time.Time) {
 	if b := s.boxes[id]; b != nil {
 		delete(s.boxes, id)
 		b.closed = true
-		s.loop.tasks.Go(func() { s.terminate(b, b.sb) })
+		if at.After(s.lastClose) {
+			s.lastClose = at
+		}
+		s.loop.tasks.Go(func() {
+			tasks.Sleep(s.loop.ctx, time.Until(at))
+			s.terminate(b, b.sb)
+		})
 	}
 }
 

@@ -25,9 +25,9 @@ import (
 type Config struct {
 	// Keep is the age at which Sweep deletes dead letters and handoffs.
 	Keep time.Duration `koanf:"keep" doc:"retention of dead letters, and of large payloads for destinations"`
-	// Above MaxCount or MaxBytes, Add returns api.ErrOverloaded. The oldest letters stay: they show how a failure began.
-	MaxCount int   `koanf:"max_count" doc:"maximum dead letters per tenant; more are dropped and counted; 0 keeps none"`
-	MaxBytes int64 `koanf:"max_bytes" doc:"maximum size of a tenant's dead letters"`
+	// MaxCount and MaxBytes are the quota. Above it, sources block, and functions that still fail get no new calls.
+	MaxCount int   `koanf:"max_count" doc:"dead letters per tenant above which failing functions get 429; 0 keeps none"`
+	MaxBytes int64 `koanf:"max_bytes" doc:"size of a tenant's dead letters above which failing functions get 429"`
 	// Above MaxHandoffBytes, Handoff returns api.ErrOverloaded.
 	MaxHandoffBytes int64 `koanf:"max_handoff_bytes" doc:"maximum size of a tenant's large payloads for destinations"`
 }
@@ -121,6 +121,17 @@ func (s *Store) Add(ctx context.Context, inv *api.Invocation, payload []byte, l 
 	return err == nil, err
 }
 
+// QuotaUsed returns which part of its quota a tenant had used at its last Add: above 1 if it has exceeded it.
+func (s *Store) QuotaUsed(tenant string) float64 {
+	s.usage.mu.Lock()
+	defer s.usage.mu.Unlock()
+	used := s.usage.sums[objectstore.DeadLetterPrefix(tenant)]
+	if used == nil || s.cfg.MaxCount == 0 {
+		return 0
+	}
+	return max(float64(used.count)/float64(s.cfg.MaxCount), float64(used.bytes)/float64(s.cfg.MaxBytes))
+}
+
 // Has reports whether a call is a dead letter, or was one and has been resent recently.
 func (s *Store) Has(ctx context.Context, inv *api.Invocation) (bool, error) {
 	if has, err := s.Stored(ctx, inv.Tenant, inv.Function, inv.ID); has || err != nil {
@@ -152,7 +163,7 @@ func (s *Store) List(
 ) (_ []Letter, next string, _ error) {
 	prefix, fetch := objectstore.DeadLetterPrefix(tenant), limit+1
 	if function != "" {
-		fetch = math.MaxInt32 // the quota limits them
+		fetch = math.MaxInt32 // about as many as the quota allows
 	}
 	infos, _, err := s.objects.Page(ctx, prefix, objectstore.DeadLetterKey(tenant, after, "~"), fetch) // after any name
 	if err != nil {
@@ -194,7 +205,7 @@ func (s *Store) List(
 
 // Count returns the number of a tenant's letters. function is "" for all.
 func (s *Store) Count(ctx context.Context, tenant, function string) (n int, _ error) {
-	infos, _, err := s.objects.Page(ctx, objectstore.DeadLetterPrefix(tenant), "", math.MaxInt32) // the quota limits them
+	infos, _, err := s.objects.Page(ctx, objectstore.DeadLetterPrefix(tenant), "", math.MaxInt32) // as in List
 	for _, info := range infos {
 		if function == "" || strings.HasSuffix(info.Key, "/"+function) {
 			n++

@@ -108,6 +108,14 @@ func (b *box) defaultEnv(image []string) []string {
 	if b.prog.Root != "" {
 		env = append(env, "TZ=UTC")
 	}
+	if b.fn.Web != nil && b.fn.Handler == "" && (b.mounts != nil || b.rt.isolation.restricts(b.fn)) {
+		// The sandbox hides the node's php.ini, and PHP without any shows stack traces to visitors. PHP looks at
+		// -c first, and the function can replace the variable.
+		env = append(env, "PHPRC="+b.sandboxPath(filepath.Join(b.rt.runtimesDir(), "php.ini")))
+	}
+	if b.mounts == nil && b.rt.isolation.restricts(b.fn) { // Java ignores TMPDIR
+		env = append(env, "JAVA_TOOL_OPTIONS=-Djava.io.tmpdir="+b.tmp())
+	}
 	return append(env, "PATH="+b.defaultPath(), "LANG=C.UTF-8", "HOME="+b.sandboxPath(b.home()),
 		"TMPDIR="+b.sandboxPath(b.tmp()))
 }

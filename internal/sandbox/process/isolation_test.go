@@ -142,14 +142,16 @@ func TestFunctionsWithoutNamespacesAreHeldToTheirFiles(t *testing.T) {
 	t.Parallel()
 	r := newRuntime(t, nil)
 	landlockOnly(t, r)
-	shared := filepath.Join(t.TempDir(), "shared") // below /tmp, which all may use
+	shared := filepath.Join(t.TempDir(), "shared") // below /tmp, which all would share
 	secret := filepath.Join(privateDir(t), "secret")
 	if err := os.WriteFile(secret, []byte("key"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	out := prints(t, r, `cat `+secret+`; echo x >$TMPDIR/x && cat $TMPDIR/x; echo x >`+shared+` && echo shared
+	out := prints(t, r, `cat `+secret+`; echo x >$TMPDIR/x && cat $TMPDIR/x; echo x >`+shared+` && echo written
+		ls /dev/shm && echo written; echo shm >/dev/shm/rubato-$$ && cat /dev/shm/rubato-$$ && rm /dev/shm/rubato-$$
 		touch /usr/x /etc/x && echo written; grep -c processor /proc/cpuinfo >/dev/null && echo proc`)
-	if strings.Contains(out, "key") || strings.Contains(out, "written") || !strings.Contains(out, "x\nshared\n") ||
+	if strings.Contains(out, "key") || strings.Contains(out, "written") || !strings.Contains(out, "\nx\n") ||
+		!strings.Contains(out, "\nshm\n") ||
 		!strings.HasSuffix(out, "proc\n") {
 		t.Errorf("it may use too much, or too little: %s", out)
 	}

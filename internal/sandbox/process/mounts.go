@@ -209,13 +209,15 @@ func (b *box) launch(cmd *exec.Cmd) (*launch.Init, error) {
 	return first, nil
 }
 
-// restrict starts the process without namespaces. It may use only the files that it needs. /tmp is shared.
+// restrict starts the process without namespaces. It may use only the files that it needs. That excludes /tmp,
+// which all sandboxes would share.
 func (b *box) restrict(cmd *exec.Cmd) error {
 	p := b.prog
 	s := &prepare.Spec{Path: cmd.Path, Args: cmd.Args, Dir: cmd.Dir, Filter: b.rt.isolation.filter}
 	s.Mounts = slices.Concat(deviceMounts(), systemMounts(b.rt.cfg.SharedPaths), b.programMounts(), b.acceleratorMounts(),
-		writableMounts("/dev/ptmx", "/dev/pts", "/dev/shm"), []prepare.Mount{
-			{From: b.dir, Write: true}, {From: tmpDir, Write: true}, {From: "/proc"}, {From: b.rt.runtimesDir()},
+		writableMounts("/dev/ptmx", "/dev/pts"), []prepare.Mount{
+			{From: "/dev/shm", Write: true, Unlisted: true}, // process pools create semaphores there, with random names
+			{From: b.dir, Write: true}, {From: "/proc"}, {From: b.rt.runtimesDir()},
 			{From: "/etc/passwd"}, {From: "/etc/group"},
 			{From: p.path}, {From: "/proc/self/exe"}, // the built-in examples are in the node's program
 		})

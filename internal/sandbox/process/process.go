@@ -13,7 +13,7 @@
 // write to their inputs (hard links to the node's copies). They also use the node's network, while isolated functions
 // have a private one: see package outbound.
 //
-// With Config.GVisor, all functions are isolated, and run in gVisor inside their namespaces.
+// With Config.GVisor, isolated functions run in gVisor inside their namespaces.
 //
 // The memory of functions with HoldMemory is limited: by cgroups where the node may create them, and otherwise by
 // polling their processes a few times a second.
@@ -64,8 +64,8 @@ type Config struct {
 	// Closed are addresses that functions with a private network cannot reach: HOST:PORT of the cluster's servers,
 	// and ranges in CIDR notation.
 	Closed []string
-	// Restrictions set the least isolation; New fails if the machine has less. They may be nil. The runtime does not
-	// reject the functions that they forbid: package nodeagent does.
+	// Restrictions may be nil. The runtime does not reject the functions that they forbid, not even if it is
+	// BelowFloor: package nodeagent does.
 	Restrictions *api.Restrictions
 	// AcceleratorDevices are the device files and directories that an isolated function gets, writable, if it asks for an
 	// accelerator: absolute paths or patterns (default: all GPUs). Those that do not exist are ignored.
@@ -159,9 +159,6 @@ func New(cfg Config) (*Runtime, error) {
 		cfg.Log.Info("this machine limits the isolation of functions", "isolation", r.isolation.level,
 			"reason", r.isolation.why)
 	}
-	if err := r.isolation.reaches(cfg.Restrictions); err != nil {
-		return nil, errors.Join(err, r.Close())
-	}
 	if err := r.isolation.imageErr; err != nil && !errors.Is(err, r.isolation.why) {
 		cfg.Log.Warn("this machine cannot run images", "reason", err)
 	}
@@ -218,7 +215,7 @@ func (r *Runtime) executable(digest string) string { return filepath.Join(r.cfg.
 // Prepare makes an executable file from the artifact, or unpacks it, once for each digest. It also unpacks the layers,
 // once for each list of them.
 func (r *Runtime) Prepare(ctx context.Context, fn *api.Function, artifact string) error {
-	p, err := r.open(ctx, r.raise(fn), artifact)
+	p, err := r.open(ctx, fn, artifact)
 	if err != nil {
 		return fmt.Errorf("process prepare %s: %w", fn.Key(), err)
 	}
@@ -261,7 +258,6 @@ func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 // StartWith is Start with links. Only a private network has a proxy for an S3 store.
 func (r *Runtime) StartWith(ctx context.Context, fn *api.Function, artifact string, out sandbox.Output,
 	links sandbox.Links) (sandbox.Sandbox, error) {
-	fn = r.raise(fn)
 	p, err := r.open(ctx, fn, artifact)
 	if err != nil {
 		return nil, fmt.Errorf("process prepare %s: %w", fn.Key(), err)
@@ -344,7 +340,7 @@ func (r *Runtime) Unprotected() error {
 			"images cannot run: %w", i.why)
 	case i.level == api.IsolationLandlock:
 		return fmt.Errorf("functions are not isolated from each other, except for their files: they share the node's "+
-			"network and /tmp; images cannot run: %w", i.why)
+			"network; images cannot run: %w", i.why)
 	case i.outboundErr != nil:
 		return fmt.Errorf("functions share the network of their node: %w", i.outboundErr)
 	}

@@ -90,7 +90,7 @@ spec:
 {{- end }}
 
 {{- define "rubato.podSecurity" -}}
-{{- $profile := .values.profile | default "landlock" -}}
+{{- $profile := .values.profile | default "" -}}
 {{- $host := .root.Values.userNamespaces -}}
 {{- if eq $profile "privileged" -}}
 runAsUser: 0

@@ -1,6 +1,10 @@
 {{- range $name, $own := .Values.pools }}
 {{- if not (kindIs "invalid" $own) }}
 {{- $pool := mergeOverwrite (deepCopy $.Values.poolDefaults) $own }}
+{{- if not $pool.profile }}
+{{- $choices := "userNamespaces, privileged, or landlock if all tenants trust each other" }}
+{{- fail (printf "pool %s: set poolDefaults.profile to %s (see docs/guides/kubernetes.md)" $name $choices) }}
+{{- end }}
 {{- $settings := dict "class" ($pool.class | default $name) }}
 {{- if $pool.deriveClass }}{{ $_ := set $settings "class" "" }}{{ end }}
 {{- with $pool.tags }}{{ $_ := set $settings "tags" . }}{{ end }}

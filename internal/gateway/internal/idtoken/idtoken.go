@@ -136,7 +136,7 @@ func (v *Verifier) verify(ctx context.Context, token string) (*verified, error) 
 	if id.Expiry.Before(result.until) {
 		result.until = id.Expiry
 	}
-	switch rule, subject := claims.firstMatch(r.Issuer.Rules), printable(id.Subject); {
+	switch rule, subject := claims.firstMatch(r.Issuer), printable(id.Subject); {
 	case rule == nil:
 		result.err = fmt.Errorf("%w of issuer %s matches the ID token of %s", ErrNoRule, r.Name, subject)
 	case rule.Disabled:

@@ -280,7 +280,7 @@ func TestRules(t *testing.T) {
 			rule.Claims[name] = value
 		}
 		rules := []api.ClaimRule{rule, rule}
-		if got := c.firstMatch(rules); (got != nil) != want || want && got != &rules[0] {
+		if got := c.firstMatch(&api.Issuer{Rules: rules}); (got != nil) != want || want && got != &rules[0] {
 			t.Errorf("%s: got %v, want %v", claims, got, want)
 		}
 	}

@@ -38,12 +38,31 @@ func Risks(i *api.Issuer) (risks []string) {
 		case isEntra(i.URL) && rule.Claims["email"] != "" && !isTrue(rule.Claims[entraVerified]):
 			risks = append(risks, which+" can match an email address that Entra has not verified: add xms_edov=true, "+
 				"and enable that optional claim in the app registration")
+		case admitsAnybody(i.URL, &rule):
+			risks = append(risks, which+" is ignored, since it "+anyRepository)
 		case admitsAnyRepository(i.URL, rule.Claims):
-			risks = append(risks, which+" can match a job in anybody's repository: name the owner, best with "+
-				"repository_owner_id (GitHub) or namespace_id (GitLab)")
+			risks = append(risks, which+" "+anyRepository)
 		}
 	}
 	return risks
+}
+
+const anyRepository = "can match a job in anybody's repository: name the owner, best with repository_owner_id " +
+	"(GitHub) or namespace_id (GitLab)"
+
+// admitsAnybody reports whether a rule leaves the owner open at a service where everybody can create a repository.
+func admitsAnybody(issuer string, rule *api.ClaimRule) bool {
+	return slices.Contains(publicCIs, issuer) && admitsAnyRepository(issuer, rule.Claims)
+}
+
+// CheckRules rejects the rules that admit anybody. Stored ones match nothing.
+func CheckRules(i *api.Issuer) error {
+	for n, rule := range i.Rules {
+		if !rule.Disabled && admitsAnybody(i.URL, &rule) {
+			return fmt.Errorf("%w: rule %d (%s:%s) %s", api.ErrInvalid, n+1, rule.Tenant, rule.Role, anyRepository)
+		}
+	}
+	return nil
 }
 
 func isEntra(issuer string) bool {

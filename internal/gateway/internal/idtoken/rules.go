@@ -78,13 +78,14 @@ const entraVerified = "xms_edov"
 func isTrue(text string) bool { return text == "true" || text == "1" }
 
 // firstMatch returns the first rule that the claims match, or nil.
-func (c claims) firstMatch(rules []api.ClaimRule) *api.ClaimRule {
+func (c claims) firstMatch(issuer *api.Issuer) *api.ClaimRule {
+	rules := issuer.Rules
 	for i := range rules {
 		all := len(rules[i].Claims) > 0
 		for name, pattern := range rules[i].Claims {
 			all = all && matches(pattern, c.find(name))
 		}
-		if all {
+		if all && !admitsAnybody(issuer.URL, &rules[i]) {
 			return &rules[i]
 		}
 	}

@@ -58,7 +58,7 @@ func (s *Spec) fields(c *codec) {
 func mounts(c *codec, l *[]Mount) {
 	list(c, l, func(m *Mount) {
 		texts(c, &m.From, &m.To)
-		flags(c, &m.Link, &m.Write)
+		flags(c, &m.Link, &m.Write, &m.Unlisted)
 	})
 }
 

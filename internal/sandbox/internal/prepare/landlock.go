@@ -91,6 +91,9 @@ func allow(set uintptr, m Mount, all uint64) error {
 	if m.Write {
 		access = all
 	}
+	if m.Unlisted {
+		access &^= mayList
+	}
 	if st.Mode&syscall.S_IFMT != syscall.S_IFDIR {
 		access &= (mayExecute | mayWrite | mayRead | mayTruncate | mayControl) & all
 	}

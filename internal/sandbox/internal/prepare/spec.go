@@ -63,4 +63,6 @@ type Mount struct {
 	Link bool
 	// Write: the sandbox may change it, if its user may. Devices need it, too.
 	Write bool
+	// Unlisted: under Landlock, the sandbox cannot list the directory, and so finds only files whose names it knows.
+	Unlisted bool
 }

@@ -16,7 +16,7 @@ def adapt(application: Any, asgi: bool) -> Any:
     # Django keeps these with the prefix of the first request that reads them. Reading them now keeps a request under
     # /function/NAME from breaking the links at the function's host name.
     static_url, _ = settings.STATIC_URL, settings.MEDIA_URL
-    if settings.DEBUG:
+    if settings.DEBUG and os.environ.get("RUBATO_DEV"):
         copy_databases(settings)
     if (not static_url or "django.contrib.staticfiles" not in settings.INSTALLED_APPS or
             any("whitenoise" in name for name in settings.MIDDLEWARE or ())):
@@ -73,5 +73,5 @@ def copy_databases(settings: Any) -> None:
                 pass  # another sandbox was first
         import_module("django.db").connections.close_all()
         database["NAME"] = copy
-        print(f"rubato: DEBUG is on, so Django uses a temporary copy of {name} on this node. Changes will be lost: "
+        print(f"rubato: in rubato dev, Django uses a temporary copy of {name}. Changes will be lost: "
               "use a database server to keep them", file=sys.stderr)

@@ -27,7 +27,7 @@ var kinds = map[string]struct {
 // sources are the programs and their modules. The names of Python modules begin with rubato_, so that they do not
 // collide with those of a function.
 //
-//go:embed *.py *.mjs *.cjs
+//go:embed *.py *.mjs *.cjs php.ini
 var sources embed.FS
 
 // Write stores the programs in the directory dir.
