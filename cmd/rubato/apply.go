@@ -19,6 +19,7 @@ import (
 
 func newApply(g *globals) *cobra.Command {
 	var o planFlags
+	var keepAliases bool
 	var source deploy.Source
 	var staging deploy.Staging
 	var prune, schema bool
@@ -60,6 +61,7 @@ again to complete the plan. "rubato rollback --app APP" undoes it. --timeout app
 			source.Default = !cmd.Flags().Changed("file")
 			return o.run(cmd, g, func(a *deploy.Applier) (*manifest.Plan, error) {
 				a.Staging = staging
+				a.KeepAliases = keepAliases
 				return a.Apply(cmd.Context(), source, prune)
 			})
 		},
@@ -72,6 +74,7 @@ again to complete the plan. "rubato rollback --app APP" undoes it. --timeout app
 	fl.BoolVar(&schema, "schema", false, "print the file's JSON Schema, for editors")
 	addApplicationFlags(cmd, &source, &prune, "repeatable; -: standard input")
 	addWaveFlags(cmd, &staging)
+	addKeepAliases(cmd, &keepAliases)
 	addNoCheck(cmd, &o.noCheck)
 	return cmd
 }

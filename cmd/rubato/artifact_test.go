@@ -28,7 +28,7 @@ func TestAClustersFilesAreNeverPacked(t *testing.T) {
 	}
 	rubato("init", "--out", project)
 	rubato("init", "--out", in("nested"), "a=10.0.0.1", "b=10.0.0.2", "c=10.0.0.3")
-	rubato("init", "add", "--out", in("nested"), "--site", "shop", "d=10.0.0.4")
+	rubato("init", "add", "--out", in("nested"), "--unconfined", "--site", "shop", "d=10.0.0.4")
 	secrets := rubato("init", "kubernetes", "--out", filepath.Join(dir, "outside"))
 	if _, stop := startUp(t, in("state")); stop() != nil {
 		t.Fatal("rubato up failed")

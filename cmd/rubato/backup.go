@@ -118,8 +118,9 @@ A restore undoes no revocation, lifts no suspension, and restores nothing of a d
 and issuers that it activates. It first locks out the sites and machines that "rubato revoke" has recorded in the
 cluster directory, also if the backup is older.
 
-Sources continue at their brokers' positions. If the cluster of the backup still runs, use --no-sources: two
-clusters with the same source take messages from each other.
+Sources continue at their brokers' positions. Two clusters with the same source take messages from each other,
+and both run its schedules. So unless the cluster has the keys and addresses of the backup's, choose --no-sources
+for a copy of a running cluster, or --sources if that is gone.
 
 If the cluster directory of "rubato init" is missing, only that directory is restored. Start the machines with
 its files, then run the command again. If etcd also lost its data, increase etcd.generation on all schedulers.
@@ -133,7 +134,9 @@ newer than the backup, and then run this command with --finish instead of FILE.`
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, "verify the backup and print the changes without applying them")
 	cmd.Flags().BoolVar(&o.finish, "finish", false, "make joined sites follow the restored hub, and drop what it lacks")
 	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "with --finish: do not ask for confirmation")
-	cmd.Flags().BoolVar(&o.NoSources, "no-sources", false, "restore no sources, as for a copy of a running cluster")
+	cmd.Flags().BoolVar(&o.NoSources, "no-sources", false, "restore no sources, and pause the schedules")
+	cmd.Flags().BoolVar(&o.Sources, "sources", false, "start sources and schedules, also in another cluster")
+	cmd.MarkFlagsMutuallyExclusive("sources", "no-sources")
 	cmd.Flags().StringVar(&o.HubKey, "hub-key", "",
 		"file of the hub key, which signs changes of tenants and tokens (default: that in the cluster directory)")
 	cmd.Flags().BoolVar(&o.Overwrite, "overwrite", false,

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/cli/dev"
@@ -35,6 +36,8 @@ func (d *developer) startCluster(ctx context.Context) (stop func() error, err er
 		return nil, err
 	}
 	opts.Coordinators = 1
+	opts.Node.Dev = true
+	opts.Node.Node.DrainTimeout = 5 * time.Second // or a Worker would delay each exit
 	if err := os.MkdirAll(opts.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}

@@ -21,6 +21,7 @@ import (
 func newDeploy(g *globals) *cobra.Command {
 	patch := &setting.Patch{}
 	var staging deploy.Staging
+	var keepAliases bool
 	cmd := &cobra.Command{
 		Use: "deploy NAME [PATH]", Short: "Deploy a new function or version",
 		Args: func(cmd *cobra.Command, a []string) error { return deployArgs(cmd, a, patch) },
@@ -67,6 +68,7 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 			a = append(a, "", "")
 			patch.Path = a[1]
 			d.Staging = staging
+			d.KeepAliases = keepAliases
 			f, err := d.Function(cmd.Context(), a[0], patch)
 			if d.Rollout != nil {
 				return showOutcome(cmd, g, d.Rollout, err)
@@ -79,8 +81,13 @@ With --example, deploy a built-in function. NAME is then optional, and PATH is o
 	}
 	addSettingFlags(cmd, patch.Parse, setting.All, manifest.Path)
 	addWaveFlags(cmd, &staging)
+	addKeepAliases(cmd, &keepAliases)
 	complete(cmd, "example", exampleNames()...)
 	return cmd
+}
+
+func addKeepAliases(cmd *cobra.Command, keep *bool) {
+	cmd.Flags().BoolVar(keep, "keep-aliases", false, "confirm a new --only-zone while aliases use versions without it")
 }
 
 // deployArgs checks the number of arguments. Without a file, the name of an example function is probably meant as one.

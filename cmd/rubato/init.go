@@ -35,6 +35,7 @@ type initOptions struct {
 	secrets        bool
 	untrusted      untrustedOptions
 	tenants        []string
+	unconfined     bool
 	link           setup.Link
 	yes            bool
 	getenv         func(string) string
@@ -123,7 +124,7 @@ certificates cover. Point the DNS record *.fn.example.com at the gateways. Brows
 only after you import it. To use certificates from a public CA, set scheduler.gateway.certificates.
 
 With --untrusted-tenants, nodes isolate every function and run it in gVisor. They allow no host network, WASM
-or accelerators, and deny private address ranges. A node that cannot do this does not start. Machines that you
+or accelerators, and deny private address ranges. A node that cannot do this runs no functions. Machines that you
 add later get the same settings. "rubato doctor" then lists what is still open.
 
 Keep the "admin" directory private: anyone who has it can add machines and decrypt secrets.`,
@@ -164,14 +165,15 @@ the first site sets ports.sites on the hub's servers: copy their files again and
 
 With --tenants, a new site is a joined site: it gets only these tenants, and no key of the cluster. The command
 stores it at the hub, which must be running, and writes SITE.join for "rubato site join". The site has one
-server. Repeat --site and --tenants to replace its tenants. Without --tenants, a site can change all tenants.
+server. Repeat --site and --tenants to replace its tenants. A new site needs either --tenants or
+--unconfined, with which whoever has one of its machines can read and change the functions of all tenants.
 
 With --region, they belong to a new or existing region. Unlike an edge site, it gets all keys of the cluster.
 
 With --host, the gateways of the site, or otherwise of the hub, get additional host names, and existing
 machines get new certificates. --domain sets the domain for function host names there, as in "rubato init".
 
-A site without --tenants runs functions with secrets only with --secrets. That also works for an existing site.
+An unconfined site runs functions with secrets only with --secrets. That also works for an existing site.
 
 With --untrusted-tenants, all nodes of the cluster get the settings that "rubato init" describes, and must restart.
 Sites that you add later get no token file, and accept only the tokens of "rubato token create".`,
@@ -186,6 +188,8 @@ Sites that you add later get no token file, and accept only the tokens of "rubat
 	cmd.Flags().StringVar(&o.site, "site", "", "edge site of the machines, with dedicated NATS and etcd servers")
 	cmd.Flags().StringSliceVar(&o.hosts, "host", nil, "additional host names of the gateways, such as a load balancer")
 	cmd.Flags().StringSliceVar(&o.tenants, "tenants", nil, "confine the site to these tenants")
+	cmd.Flags().BoolVar(&o.unconfined, "unconfined", false, "give a new site the operator's access to all tenants")
+	cmd.MarkFlagsMutuallyExclusive("tenants", "unconfined")
 	cmd.Flags().StringSliceVar(&o.link.Hub, "hub", nil,
 		"HOST:PORT at which a joined site reaches the hub; with port 443, the link begins with TLS")
 	cmd.Flags().StringVar(&o.link.Proxy, "proxy", "", "HTTP proxy of a joined site, as http://[USER:PASSWORD@]HOST:PORT")
@@ -390,14 +394,15 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	if err := setup.SetTiers(o.tiers, setup.Region{Name: o.site, Machines: machines}); err != nil {
 		return asUsage(err)
 	}
-	isNewSite := c.Plan.Sites[o.site] == nil
+	isNewSite := o.site != "" && c.Plan.Sites[o.site] == nil && len(o.regions) == 0
+	if isNewSite && !c.Plan.IsJoined(o.site) && !o.unconfined {
+		return usage("site %s is new: name its tenants with --tenants, or add --unconfined to let whoever has one of "+
+			"its machines read and change the functions of all tenants", o.site)
+	}
 	if err := c.Add(o.site, machines, o.pools, o.names()...); err != nil {
 		return asUsage(err)
 	}
 	noteTiers(cmd, c.Plan)
-	if isNewSite {
-		o.warnIfUnconfined(cmd, c)
-	}
 	if untrusted != nil {
 		if err := c.Distrust(*untrusted); err != nil {
 			return asUsage(err)

@@ -50,6 +50,9 @@ Keep the cluster directory private, and back it up: it has the signing keys.`,
 			if err != nil {
 				return asUsage(err)
 			}
+			if len(c.New) > 0 {
+				o.warnIfUnconfined(cmd, c)
+			}
 			if _, err := o.shareKey(c); err != nil {
 				return err
 			}
@@ -125,7 +128,9 @@ func (o *initOptions) afterRelease(w io.Writer, c *setup.Cluster, name string) e
 		return err
 	}
 	_, err := fmt.Fprintf(w, "The keys are in %s. Install the chart:\n"+
-		"  helm install %s deploy/helm/rubato -n %s --set image=IMAGE --set settings.peers=true\n"+
+		"  helm install %s deploy/helm/rubato -n %s --set image=IMAGE --set settings.peers=true \\\n"+
+		"    --set poolDefaults.profile=PROFILE\n"+
+		"PROFILE is userNamespaces, privileged or landlock: see docs/guides/kubernetes.md.\n"+
 		"Then use the cluster:\n  kubectl -n %[3]s port-forward service/%[2]s 7070 &\n  . %[4]s\n  rubato nodes\n",
 		o.out, name, namespace, filepath.Join(o.out, setup.Client))
 	return err

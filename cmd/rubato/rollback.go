@@ -16,6 +16,7 @@ import (
 func newRollback(g *globals) *cobra.Command {
 	o, app, partial := &planFlags{}, "", false
 	var to uint64
+	var public bool
 	cmd := &cobra.Command{
 		Use: "rollback {NAME | --app APP}", Short: "Roll back a function, or an application's last apply",
 		Args: rollbackArgs, ValidArgsFunction: g.functionNames,
@@ -53,7 +54,11 @@ it receives calls, but a rollback fails only if the version starts in no zone. I
 			case d.Rollout != nil:
 				return abortRollout(cmd, g, d.Rollout)
 			case len(args) > 0:
-				return rollbackFunction(cmd, g, d, args[0], to, o.noCheck)
+				r := deploy.Revert{To: to, NoCheck: o.noCheck}
+				if cmd.Flags().Changed("public") {
+					r.Public = &public
+				}
+				return rollbackFunction(cmd, g, d, args[0], r)
 			}
 			return o.run(cmd, g, func(a *deploy.Applier) (*manifest.Plan, error) {
 				return a.Rollback(cmd.Context(), app, partial)
@@ -62,6 +67,7 @@ it receives calls, but a rollback fails only if the version starts in no zone. I
 	}
 	fl := cmd.Flags()
 	fl.Uint64Var(&to, "to", 0, "with NAME: the `version` to redeploy (default: the previous one)")
+	fl.BoolVar(&public, "public", false, "with NAME: let a public version open a closed function; false: keep it closed")
 	fl.StringVar(&app, "app", "", "undo the last apply of this application")
 	fl.BoolVar(&o.dryRun, "dry-run", false, "with --app: print the plan and change nothing")
 	fl.BoolVar(&partial, "partial", false, "with --app: leave what cannot be restored as it is, and restore the rest")
@@ -76,8 +82,10 @@ func rollbackArgs(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			return usage("want either a function's NAME or --app, not both")
 		}
-		if given("to") {
-			return usage("--to requires a function's NAME")
+		for _, flag := range []string{"to", "public"} {
+			if given(flag) {
+				return usage("--%s requires a function's NAME", flag)
+			}
 		}
 		return nil
 	}
@@ -89,7 +97,7 @@ func rollbackArgs(cmd *cobra.Command, args []string) error {
 	return cobra.ExactArgs(1)(cmd, args)
 }
 
-func rollbackFunction(cmd *cobra.Command, g *globals, d *deploy.Deployer, name string, to uint64, noCheck bool) error {
+func rollbackFunction(cmd *cobra.Command, g *globals, d *deploy.Deployer, name string, r deploy.Revert) error {
 	var versions []client.Function
 	if err := g.within(cmd, func(ctx context.Context) (err error) {
 		versions, err = versionsOf(ctx, d.Client, name)
@@ -97,7 +105,7 @@ func rollbackFunction(cmd *cobra.Command, g *globals, d *deploy.Deployer, name s
 	}); err != nil {
 		return err
 	}
-	f, err := d.Previous(cmd.Context(), name, versions, to, noCheck)
+	f, err := d.Previous(cmd.Context(), name, versions, r)
 	if err != nil {
 		return err
 	}

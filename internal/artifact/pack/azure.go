@@ -20,6 +20,8 @@ import (
 //go:embed rubato_azure.py
 var azureAdapter []byte
 
+const azureHandler = "rubato_azure.application"
+
 // azureHost has the fields of host.json that matter here.
 type azureHost struct {
 	Version              string
@@ -30,9 +32,13 @@ type azureHost struct {
 			Arguments                               []string
 		}
 		EnableForwardingHTTPRequest, EnableProxyingHTTPRequest bool
+		HTTP                                                   struct{ DefaultAuthorizationLevel string }
 	}
 	Extensions struct{ HTTP struct{ RoutePrefix *string } }
 }
+
+// isMCP reports whether the profile implies request forwarding, and a function for all paths.
+func (h *azureHost) isMCP() bool { return h.ConfigurationProfile == "mcp-custom-handler" }
 
 // azureFunction is a function with an HTTP trigger, as the adapter reads it.
 type azureFunction struct {
@@ -46,29 +52,8 @@ type azureFunction struct {
 
 	order    string // see setRoute
 	template string // of its route, with the prefix
-}
-
-// Forwarded is a function of a custom handler that gets requests unchanged.
-type Forwarded struct {
-	Name string
-	// Routes are values of api.Extras.Routes for its HTTP trigger, if it has one.
-	Routes []string
-	// Enabled: it has an HTTP trigger, and its function.json does not disable it.
-	Enabled bool
-}
-
-// forwardedFunctions lists all functions of a project, given those with an enabled HTTP trigger.
-func forwardedFunctions(names map[string]*zip.File, prefix string, enabled []azureFunction) (all []Forwarded) {
-	for _, file := range azureFunctionFiles(names) {
-		f := Forwarded{Name: path.Dir(NameOf(file))}
-		f.Enabled = slices.ContainsFunc(enabled, func(e azureFunction) bool { return e.Name == f.Name })
-		trigger, _ := new(Artifact).azureFunction(file, prefix, true) // a disabled one may be invalid
-		if trigger != nil {
-			f.Routes = trigger.routes()
-		}
-		all = append(all, f)
-	}
-	return all
+	needsKey bool
+	disabled bool
 }
 
 func (h *azureHost) prefix() string { return *cmp.Or(h.Extensions.HTTP.RoutePrefix, new("api")) }
@@ -107,22 +92,18 @@ func (a *Artifact) azure(names map[string]*zip.File) error {
 	}
 	a.omitLocalSettings(names)
 	a.Guessed = "an Azure Functions custom handler: " + host.CustomHandler.Description.DefaultExecutablePath
-	mcp := host.ConfigurationProfile == "mcp-custom-handler" // it implies forwarding, and a function for all paths
-	if len(functions) == 0 && !mcp {
+	if len(functions) == 0 && !host.isMCP() {
 		return fmt.Errorf("%w: this Azure Functions custom handler has no function with an HTTP trigger "+
 			"(NAME/function.json), and Rubato supports no other triggers", ErrUnclear)
 	}
-	if mcp || host.CustomHandler.EnableForwardingHTTPRequest || host.CustomHandler.EnableProxyingHTTPRequest {
+	if host.isMCP() || host.CustomHandler.EnableForwardingHTTPRequest || host.CustomHandler.EnableProxyingHTTPRequest {
 		a.Command = command
-		if !mcp {
-			a.Forwarded = forwardedFunctions(names, host.prefix(), functions)
-		}
 		return nil
 	}
 	settings, err := json.Marshal(map[string]any{"command": command, "functions": functions})
 	a.replace("rubato_azure.json", settings)
 	a.replace("rubato_azure.py", azureAdapter)
-	a.Interpreter, a.Handler = Python, "rubato_azure.application"
+	a.Interpreter, a.Handler = Python, azureHandler
 	return err
 }
 
@@ -219,7 +200,7 @@ func (a *Artifact) azureFunction(file *zip.File, prefix string, evenDisabled boo
 	if err != nil || (doc.Disabled == true && !evenDisabled) {
 		return nil, err
 	}
-	f := &azureFunction{Name: path.Dir(NameOf(file))}
+	f := &azureFunction{Name: path.Dir(NameOf(file)), disabled: doc.Disabled == true}
 	route, unsupported := f.Name, ""
 	for _, b := range doc.Bindings {
 		switch kind := strings.ToLower(b.Type); {
@@ -228,9 +209,7 @@ func (a *Artifact) azureFunction(file *zip.File, prefix string, evenDisabled boo
 			if b.Route != nil {
 				route = *b.Route
 			}
-			if !strings.EqualFold(b.AuthLevel, "anonymous") {
-				a.warn("Rubato does not check authLevel keys: callers need a Rubato token, or none with --public")
-			}
+			f.needsKey = !strings.EqualFold(b.AuthLevel, "anonymous")
 		case kind == "http":
 			f.Output = b.Name
 		case strings.HasSuffix(kind, "trigger"):
@@ -243,7 +222,7 @@ func (a *Artifact) azureFunction(file *zip.File, prefix string, evenDisabled boo
 	if f.Request == "" {
 		return nil, nil
 	}
-	if unsupported != "" { // its data would be lost without notice
+	if unsupported != "" && !evenDisabled { // its data would be lost without notice
 		return nil, fmt.Errorf("%s bindings are not supported: remove the binding, and call the service from "+
 			"the handler", unsupported)
 	}

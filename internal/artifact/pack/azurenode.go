@@ -19,7 +19,7 @@ import (
 //go:embed azurenode
 var azureNodeAdapter embed.FS
 
-// AzureNodeHandler is the adapter's first file. Gateways recognize Azure's functions by its name.
+// AzureNodeHandler is the adapter's first file.
 const AzureNodeHandler = "rubato_azure.mjs"
 
 // Timer is a timer trigger that was found in the source of an Azure application.
@@ -71,9 +71,6 @@ func azureMainIn(dir string) *regexp.Regexp {
 	_, main := azureMain(AsUTF8(text))
 	return main
 }
-
-// IsAzureApplication reports whether a directory has an application of the model v4, whatever else it may be.
-func IsAzureApplication(dir string) bool { return azureMainIn(dir) != nil }
 
 // serverRE matches code that may start a web server.
 var serverRE = regexp.MustCompile(`\.listen\(|\bPORT\b`)

@@ -11,16 +11,16 @@ import (
 
 func TestIgnoredKeysOfOpenLambdaAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
-		"reuse-sandbox: false":               "reuse-sandbox in ol.yaml is ignored",
+		"reuse-sandbox: false":               "ol.yaml turns reuse-sandbox off",
 		"triggers: {http: [{method: POST}]}": "{route triggers.http",
 		"triggers: {sqs: []}\nmem_mb: 9":     `ignored: "triggers.sqs", "mem_mb"`,
-		"reuse-sandbox: true\nenvironment: {A: b}\ntriggers: {http: [{method: '*'}]}": "[] []",
+		"reuse-sandbox: true\nenvironment: {A: b}\ntriggers: {http: [{method: '*'}]}": "[] [] []",
 	} {
 		a, err := pack.OpenServer(folder(t, files{"f.py": "def f(event): pass", "ol.yaml": text}), "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(a.Warnings, a.Expects); !strings.Contains(got, want) {
+		if got := fmt.Sprint(a.Warnings, a.Expects, a.Objections); !strings.Contains(got, want) {
 			t.Errorf("%q: got %s, want %s", text, got, want)
 		}
 	}

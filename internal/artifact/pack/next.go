@@ -86,6 +86,7 @@ func (a *Artifact) zipNext(b nextBuild, l *listing) error {
 	err := a.zipTrees(l, trees...)
 	a.Zip = true
 	a.warnOuterPatterns(l, b.project)
+	a.objectToPrivateFiles(l, b.project)
 	a.warnConfidential()
 	return err
 }

@@ -59,12 +59,15 @@ func (a *Artifact) readOpenLambda(names map[string]*zip.File, function, applicat
 	if entry == "f" {
 		a.Concurrency = 1 // it takes one call at a time, so more calls need more sandboxes
 	} else if doc.Environment["OL_ASGI_ENTRY"] == "" {
-		a.warn("OpenLambda calls a WSGI application serially, in the thread that imported it, but Rubato uses a thread " +
-			"for each connection: open SQLite connections in the request, and use --concurrency 1 if it is not thread-safe")
+		a.Concurrency = 1 // it may not be thread-safe, since OpenLambda calls it serially
+		a.warn("OpenLambda calls a WSGI application in the thread that imported it, but Rubato uses a thread for each " +
+			"connection: open SQLite connections in the request. If it is thread-safe, raise --concurrency")
 	}
 	if names[".env"] != nil {
-		a.Expects = append(a.Expects, Expectation{"env-file", "OpenLambda loads .env, but Rubato does not: to set its " +
-			"variables, deploy with --env-file"})
+		a.Expects = append(a.Expects, Expectation{
+			Key: "env-file", Stops: Always,
+			Warning: "OpenLambda loads .env, but Rubato does not: deploy with --env-file, or list it in " + ignoreFile,
+		})
 	}
 	a.reportIgnored(&doc)
 	return nil
@@ -74,7 +77,8 @@ func (a *Artifact) readOpenLambda(names map[string]*zip.File, function, applicat
 func (a *Artifact) reportIgnored(doc *olYAML) {
 	var reuse bool
 	if n := doc.ReuseSandbox; !n.IsZero() && (n.Decode(&reuse) != nil || !reuse) {
-		a.warn("reuse-sandbox in ol.yaml is ignored: a call sees what earlier ones left in memory and in /tmp")
+		a.Objections = append(a.Objections, "ol.yaml turns reuse-sandbox off, but a call would see what earlier ones "+
+			"left in memory and in /tmp. If that does no harm, remove the key")
 	}
 	var ignored []string
 	for _, key := range slices.Sorted(maps.Keys(doc.Triggers)) {
@@ -85,8 +89,10 @@ func (a *Artifact) reportIgnored(doc *olYAML) {
 			if len(entries) > 0 && !slices.ContainsFunc(entries, func(n *yaml.Node) bool {
 				return at(n, "method").Value == "*"
 			}) {
-				a.Expects = append(a.Expects, Expectation{"route", "triggers.http in ol.yaml is ignored: to allow only " +
-					"its methods, set --route METHOD for each, or use rubato import ol.yaml"})
+				a.Expects = append(a.Expects, Expectation{
+					Key: "route", Warning: "triggers.http in ol.yaml is ignored: to allow only its methods, set " +
+						"--route METHOD for each, or use rubato import ol.yaml",
+				})
 			}
 		default:
 			ignored = append(ignored, fmt.Sprintf("%.80q", "triggers."+key))

@@ -47,6 +47,8 @@ type Artifact struct {
 	Guessed string
 	// Warnings say what will not work as its author may expect, and what to do.
 	Warnings []string
+	// Objections say why it must not be deployed, and what to do.
+	Objections []string
 	// Expects are settings that the files of another platform ask for. They are not applied.
 	Expects []Expectation
 	// Missing names a Python package that the content needs to start, but does not have.
@@ -55,6 +57,10 @@ type Artifact struct {
 	Stateful string
 	// Forwarded has all functions of an Azure custom handler that gets requests unchanged, unless it is an MCP server.
 	Forwarded []Forwarded
+	// Keyed are Azure functions that need a key there, which nothing checks here. Only custom handlers have routes.
+	Keyed []Forwarded
+	// AzureApplication: it has an application of Azure's Node.js model v4, whatever runs it.
+	AzureApplication bool
 	// Timers are those of an Azure application for Node.js.
 	Timers []Timer
 	// MemoryMB and Concurrency are defaults that suit the content; 0 if it has none.
@@ -65,11 +71,22 @@ type Artifact struct {
 
 // Expectation is a setting that the content needs to work as on its own platform.
 type Expectation struct {
-	// Key names the setting, like "event-format".
+	// Key names the setting, like "event-format". It is empty if there is none.
 	Key string
 	// Warning is for a user who has not set it.
 	Warning string
+	// Stops says when the deployment must stop instead.
+	Stops Danger
 }
+
+// Danger says when it does harm to deploy without a setting.
+type Danger int
+
+// The dangers. The zero value is none.
+const (
+	IfPublic Danger = iota + 1
+	Always
+)
 
 // warn adds a warning, unless it is there.
 func (a *Artifact) warn(format string, args ...any) {
@@ -126,6 +143,7 @@ func (a *Artifact) detect() error {
 		}
 		a.Content, a.Guessed = content, cmp.Or(a.Guessed, "it runs "+a.Handler)+" in the directory "+dir
 	}
+	a.findKeyed(namesOf(z))
 	a.Arch, err = archOf(z)
 	return err
 }
@@ -137,6 +155,7 @@ func (a *Artifact) read(path string, omit []fs.FileInfo) error {
 		l := newListing(omit)
 		err = a.zipTrees(l, tree{dir: path})
 		a.warnOuterPatterns(l, path)
+		a.objectToPrivateFiles(l, path)
 	} else if err == nil {
 		a.Content, err = ReadFile(path, api.MaxArtifactBytes)
 	}

@@ -74,8 +74,6 @@ func TestProjectsRunOrSayWhatToDo(t *testing.T) {
 		{"Azure with forwarding", with(azure, files{
 			"host.json": azureHost("handler", `, "enableForwardingHttpRequest": true`), "tick/function.json": timer,
 		}), "export FUNCTIONS_CUSTOMHANDLER_PORT=$PORT; exec ./handler", "tick is never triggered"},
-		{"Azure with keys", with(azure, files{"hi/function.json": `{"bindings": [{"type": "httpTrigger", "name": "r"}]}`}),
-			"rubato_azure.application", "authLevel"},
 		{"Azure without HTTP", with(azure, files{"hi/function.json": timer}), "", "no function with an HTTP trigger"},
 		{"Azure with a queue", with(azure, files{
 			"hi/function.json": `{"bindings": [{"type": "httpTrigger", "name": "r"}, {"type": "queue"}]}`,

@@ -43,9 +43,8 @@ func (a *Artifact) warnDjango(names map[string]*zip.File) {
 		a.Missing = "django"
 	}
 	if names["db.sqlite3"] != nil {
-		a.warn("db.sqlite3 is read-only in a function. With DEBUG, each node uses a temporary copy. " +
-			"To keep data, use a database server")
-		a.Stateful = "logins with db.sqlite3"
+		a.warn("db.sqlite3 is read-only in a function, so writes and logins fail: use a database server. Only " +
+			"rubato dev writes to a temporary copy")
 	}
 }
 

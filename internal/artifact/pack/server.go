@@ -62,11 +62,16 @@ func openServer(file string, a *Artifact, omit []fs.FileInfo) (_ *Artifact, err 
 	return a, nil
 }
 
-func (a *Artifact) detectServer(z *zip.Reader) (err error) {
+func namesOf(z *zip.Reader) map[string]*zip.File {
 	names := map[string]*zip.File{}
 	for _, f := range z.File {
 		names[NameOf(f)] = f
 	}
+	return names
+}
+
+func (a *Artifact) detectServer(z *zip.Reader) (err error) {
+	names := namesOf(z)
 	switch {
 	case a.Handler != "":
 		err = a.namedApplication(names)
@@ -78,8 +83,9 @@ func (a *Artifact) detectServer(z *zip.Reader) (err error) {
 		a.Interpreter = cmp.Or(a.Interpreter, interpreterOf(a.Command))
 		err = errors.Join(a.pipPrograms(names), a.nextCache(names))
 	}
+	a.findKeyed(names)
 	a.warnStaticFiles(names)
-	a.Stateful = cmp.Or(statefulLibrary(names), a.Stateful)
+	a.Stateful = statefulLibrary(names)
 	if err == nil && a.Arch == "" {
 		a.Arch, err = archOf(z)
 	}

@@ -107,9 +107,16 @@ var harmlessProperties = []string{
 	"FunctionName", "CodeUri", "Handler", "Runtime", "Description", "Tags", "Architectures", "Tracing", "LoggingConfig",
 }
 
+// Protections are the properties of a function in a template whose owner relies on an effect that they lack here.
+var Protections = []string{"TenancyConfig", "KmsKeyArn", "CodeSigningConfigArn"}
+
+// NoAuthorizer continues a message about a public function whose project has one.
+const NoAuthorizer = "which nothing replaces: deploy without --public, or check callers in the code, and say " +
+	"public: true in app.yaml"
+
 func expectedBy(file string, properties []*yaml.Node) (all []Expectation) {
 	var ignored []string
-	isREST := false
+	isREST, hasAuth := false, false
 	for _, p := range properties {
 		for i := 0; i < len(p.Content); i += 2 {
 			key := p.Content[i].Value
@@ -120,15 +127,27 @@ func expectedBy(file string, properties []*yaml.Node) (all []Expectation) {
 		}
 		for _, event := range at(p, "Events").Content {
 			isREST = isREST || at(event, "Type").Value == "Api"
+			hasAuth = hasAuth || !at(event, "Properties", "Auth").IsZero() &&
+				at(event, "Properties", "Auth", "Authorizer").Value != "NONE"
+		}
+		hasAuth = hasAuth || at(p, "FunctionUrlConfig", "AuthType").Value == "AWS_IAM"
+	}
+	for _, key := range Protections {
+		if slices.Contains(ignored, key) {
+			all = append(all, Expectation{Stops: Always, Warning: fmt.Sprintf("Rubato cannot apply %s in %s: to deploy "+
+				"without it, remove it there", key, file)})
 		}
 	}
+	if hasAuth {
+		all = append(all, Expectation{Key: "path", Stops: IfPublic, Warning: file + " has an authorizer, " + NoAuthorizer})
+	}
 	if isREST {
-		all = append(all, Expectation{"event-format", fmt.Sprintf("%s has an Api event, so the handler expects "+
+		all = append(all, Expectation{Key: "event-format", Warning: fmt.Sprintf("%s has an Api event, so the handler expects "+
 			"events in format 1.0, and 2.0 is the default: set --event-format 1.0, or use rubato import %[1]s, "+
 			"which also translates the routes", file)})
 	}
 	if len(ignored) > 0 { // only an app.yaml has the key path, and its import has listed them
-		all = append(all, Expectation{"path", fmt.Sprintf(
+		all = append(all, Expectation{Key: "path", Warning: fmt.Sprintf(
 			"ignored in %s: %s. To translate them, run rubato import %[1]s", file, strings.Join(ignored, ", "))})
 	}
 	return all

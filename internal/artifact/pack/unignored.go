@@ -1,16 +1,19 @@
 package pack
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/git-pkgs/gitignore"
 )
 
-// The warnings here name packed files that the user probably believes to be ignored.
+// The warnings and objections here name packed files that the user probably believes to be ignored.
 
 // copyNameREs match the names of backup, autosave and swap files. The group is the original's name.
 var copyNameREs = []*regexp.Regexp{
@@ -29,16 +32,20 @@ func originals(base string) (names []string) {
 	return names
 }
 
+// omitsOriginal reports whether a member may be a copy of a file that is left out.
+func (l *listing) omitsOriginal(m member) bool {
+	return slices.ContainsFunc(originals(path.Base(m.name)), func(base string) bool {
+		info, err := os.Lstat(filepath.Join(filepath.Dir(m.file), base))
+		return err == nil && l.omits(info) || l.ignored.MatchPath(path.Join(path.Dir(m.name), base), false)
+	})
+}
+
 // warnCopies names the copies of files that are left out.
 func (a *Artifact) warnCopies(l *listing) {
 	var found []string
 	for _, m := range l.members {
-		for _, base := range originals(path.Base(m.name)) {
-			info, err := os.Lstat(filepath.Join(filepath.Dir(m.file), base))
-			if err == nil && l.omits(info) || l.ignored.MatchPath(path.Join(path.Dir(m.name), base), false) {
-				found = append(found, m.name)
-				break
-			}
+		if l.omitsOriginal(m) {
+			found = append(found, m.name)
 		}
 	}
 	if len(found) > 0 {
@@ -85,4 +92,52 @@ func outerPatterns(file, under string) *gitignore.Matcher {
 		}
 	}
 	return all
+}
+
+// objectToPrivateFiles names the confidential files that their owner keeps from others: Git or an outer ignoreFile
+// ignores them, or they are copies of files that are left out. A web server could publish them. They are not left out
+// unasked, since the function may load them.
+func (a *Artifact) objectToPrivateFiles(l *listing, dir string) {
+	z, err := openZip(a.Content)
+	if err != nil { // the caller reports it
+		return
+	}
+	names := namesOf(z)
+	var found []string
+	for _, m := range l.members {
+		isAzures := m.name == "local.settings.json" && names["host.json"] != nil // see omitLocalSettings
+		if names[m.name] == nil || isAzures || !isConfidential(names[m.name]) {
+			continue
+		}
+		own := matchAbove(m.file, ignoreFile)
+		if !own.Negate && (own.Ignored || matchAbove(m.file, ".gitignore").Ignored || l.omitsOriginal(m)) {
+			found = append(found, m.name)
+		}
+	}
+	if len(found) > 0 {
+		a.Objections = append(a.Objections, fmt.Sprintf("these files may hold secrets, and Git or you ignore them "+
+			"elsewhere: %s. List each in %s, as %s to leave it out, or as !%[3]s to upload it unencrypted",
+			Abridged(found), filepath.Join(dir, ignoreFile), path.Base(found[0])))
+	}
+}
+
+// matchAbove returns the nearest pattern for a file, from the files with this name in its directory and those above,
+// up to the root of its repository. In a directory that is ignored as a whole, such as a build's output, the file is
+// taken for a copy of one beside the patterns.
+func matchAbove(file, patternFile string) (result gitignore.MatchResult) {
+	dir, err := filepath.Abs(filepath.Dir(file))
+	for under := "."; err == nil; dir, under = filepath.Dir(dir), path.Join(filepath.Base(dir), under) {
+		text, _ := ReadFile(filepath.Join(dir, patternFile), maxIgnoreBytes) // most directories have none
+		patterns := gitignore.New("")
+		patterns.AddPatterns(bytes.ReplaceAll(text, []byte("\r"), []byte("\n")), "")
+		name := filepath.Base(file)
+		if under != "." && !patterns.MatchPath(under, true) {
+			name = path.Join(under, name)
+		}
+		result = patterns.MatchDetail(name)
+		if result.Matched || Exists(filepath.Join(dir, ".git")) || dir == filepath.Dir(dir) {
+			break
+		}
+	}
+	return result
 }

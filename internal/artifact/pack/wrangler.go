@@ -43,6 +43,8 @@ type Wrangler struct {
 	Triggers   struct{ Crons []string }
 	// Others are the remaining keys, except the harmless ones, in order.
 	Others []string `json:"-" toml:"-"`
+	// Bindings are those of Others that give the Worker a service of Cloudflare.
+	Bindings []string `json:"-" toml:"-"`
 }
 
 // Both match a JSON string first, so that its content stays.
@@ -71,8 +73,23 @@ func ParseWrangler(name string, content []byte) (*Wrangler, error) {
 	w.Others = slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(key string) bool {
 		return key == "vars" || key == "triggers" || slices.Contains(harmlessInWrangler, key)
 	})
+	for _, key := range w.Others {
+		if !AppliedOnWorkerd(key) && (hasBinding(all[key]) || slices.Contains(namedBindings, key)) {
+			w.Bindings = append(w.Bindings, key)
+		}
+	}
 	return &w, nil
 }
+
+// namedBindings are lists of bindings that have a name, where all others have the key binding.
+var namedBindings = []string{"ratelimits", "send_email"}
+
+func hasBinding(value any) bool {
+	text, _ := json.Marshal(value) // it has just been decoded
+	return bindingRE.Match(text)
+}
+
+var bindingRE = regexp.MustCompile(`"binding":"|"bindings":\[\{`)
 
 // WranglerMain returns the module that the settings of a Cloudflare Worker name, or "".
 func WranglerMain(dir string) string {

@@ -76,7 +76,7 @@ func newLost(t *testing.T, work string) *lost {
 	}
 	l.rubato(0, hub, "init", "m="+hub, "--out", l.dir)
 	write("m", ports)
-	l.rubato(0, hub, "init", "add", "--site", "shop", "till="+shop, "--out", l.dir)
+	l.rubato(0, hub, "init", "add", "--unconfined", "--site", "shop", "till="+shop, "--out", l.dir)
 	write("till", ports[:len(ports)-1])
 	return l
 }

@@ -47,7 +47,7 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 	defer all.close()
 	all.hub().hubKey = hubKey
 	if o.NoSources {
-		ix.Resources.dropSources()
+		ix.Resources.stopTriggers()
 	}
 	revokedSites, err := o.addRevocations(ix)
 	if err != nil {
@@ -77,6 +77,9 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 	case len(plan.others) > 0 && !o.Overwrite:
 		return nil, fmt.Errorf("%w: the cluster is not empty, so nothing was written: it has %s. Use --overwrite to "+
 			"replace items with the same name", api.ErrExists, abbreviate(plan.others))
+	}
+	if err := o.checkTriggers(f, ix, plan); err != nil {
+		return nil, err
 	}
 	s, err := all.write(ctx, f, ix, plan, o.Progress)
 	if err != nil {

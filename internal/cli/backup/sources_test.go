@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -28,7 +29,7 @@ func TestRestoreReplacesOnlyTheSameSource(t *testing.T) {
 	if got := slices.Sorted(maps.Keys(plan.resources)); !slices.Equal(got, []string{"source/t/changed", "source/t/lost"}) {
 		t.Errorf("it writes %v", got)
 	}
-	for _, want := range []string{"sources 2, ", "still runs", "skipped: the sources t/recreated, "} {
+	for _, want := range []string{"sources 2, ", "skipped: the sources t/recreated, "} {
 		if !strings.Contains(plan.String(), want) {
 			t.Errorf("the plan lacks %q:\n%v", want, &plan)
 		}
@@ -41,5 +42,19 @@ func TestSourcesRaiseTheFormat(t *testing.T) {
 	c := savedCatalog{Resources: savedSources(map[string]api.EventSource{"s": {}})}
 	if got := c.version(); got != 4 {
 		t.Errorf("format %d, want 4", got)
+	}
+}
+
+func TestACopyOfAClusterStartsNoTriggersUnasked(t *testing.T) {
+	t.Parallel()
+	plan := &restorePlan{resources: savedSources(map[string]api.EventSource{"orders": {ID: "a"}})}
+	plan.resources.apply([]api.Resource{{Kind: api.KindSchedule, Tenant: "t", Name: "bill", Schedule: &api.Schedule{}}})
+	o := &Options{NATS: []string{"nats://127.0.0.1"}}
+	if err := o.checkTriggers(nil, nil, plan); !errors.Is(err, ErrUsage) {
+		t.Errorf("without a choice: %v", err)
+	}
+	plan.resources.stopTriggers()
+	if err := o.checkTriggers(nil, nil, plan); err != nil || len(plan.resources) != 1 {
+		t.Errorf("stopped, %d are left: %v", len(plan.resources), err)
 	}
 }

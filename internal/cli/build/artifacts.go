@@ -36,6 +36,7 @@ func (b *Build) packLayers() error {
 		for _, w := range art.Warnings {
 			b.warnf("layer %s: %s", path, w)
 		}
+		b.packed = append(b.packed, art.Objections...)
 		layers = append(layers, b.addLayer(filepath.Base(path), art.Content))
 	}
 	b.patch.Set("layer", layers)

@@ -40,8 +40,10 @@ func (b *Build) deriveRoutes(previous, f *api.Function) {
 	wantsAll := b.patch.Has("route") || inherits && slices.Contains(previous.Named, namedNoRoutes)
 	switch {
 	case len(b.forwarded) == 0:
-	case len(f.Routes) > 0:
-		b.warnReachable(f)
+	case len(f.Routes) > 0: // the owner's choice
+		for _, name := range b.reachable(f) {
+			b.warnf("visitors can reach %s through the routes of --route", name)
+		}
 	case wantsAll:
 		f.Named = append(f.Named, namedNoRoutes)
 	case f.IsPublic():
@@ -72,20 +74,39 @@ func (b *Build) hideFunctions(f *api.Function) {
 		b.notef(Info, "", "since %s must not be public, the function's URL accepts only these routes, also from "+
 			"schedules (override with --route): %s", strings.Join(names, ", "), strings.Join(routes, ", "))
 	}
-	b.warnReachable(f)
+	if names := b.reachable(f); len(names) > 0 {
+		b.objectf("visitors could run %s: change the routes of the HTTP triggers, or name others with --route",
+			pack.Abridged(names))
+	}
 }
 
 func isForVisitors(function pack.Forwarded, env map[string]string) bool {
 	return function.Enabled && !isDisabled(function.Name, env)
 }
 
-// warnReachable names the functions that are not for visitors, but that f's routes accept.
-func (b *Build) warnReachable(f *api.Function) {
+// reachable returns the functions that are not for visitors, but that f's routes accept.
+func (b *Build) reachable(f *api.Function) (names []string) {
 	for _, function := range b.forwarded {
-		if f.IsPublic() && !isForVisitors(function, f.Env) && isReachable(function, f.Routes) {
-			b.warnf("visitors can still reach %s: change the routes of the HTTP triggers, or name others with --route",
-				function.Name)
+		isAccepted := len(f.Routes) == 0 || isReachable(function, f.Routes)
+		if f.IsPublic() && !isForVisitors(function, f.Env) && isAccepted {
+			names = append(names, function.Name)
 		}
+	}
+	return names
+}
+
+// checkKeys objects to a public version with Azure functions whose keys nothing would check.
+func (b *Build) checkKeys(f *api.Function) {
+	var names []string
+	for _, function := range b.keyed {
+		isAccepted := len(f.Routes) == 0 || len(function.Routes) == 0 || isReachable(function, f.Routes)
+		if isAccepted && !isDisabled(function.Name, f.Env) {
+			names = append(names, function.Name)
+		}
+	}
+	if len(names) > 0 && f.IsPublic() {
+		b.objectf("the authLevel of %s asks for a key, but visitors would need none. Deploy without --public, so "+
+			"that callers need a token, or set authLevel to anonymous", pack.Abridged(names))
 	}
 }
 

@@ -106,8 +106,12 @@ func TestDeployWarnsOfRoutesThatHideNothing(t *testing.T) {
 		}
 		b := prepared(t, new(int), flags)
 		warns := false
-		b.Notify = func(n Note) { warns = warns || strings.Contains(n.Text, "can still reach") }
-		if f, err := b.Resolve(nil); err != nil || len(f.Routes) != c.routes || warns != c.warns {
+		b.Notify = func(n Note) { warns = warns || strings.Contains(n.Text, "visitors can reach") }
+		f, err := b.Resolve(nil)
+		if c.own == "" {
+			warns = strings.Contains(fmt.Sprint(b.Objection(true)), "visitors could run off")
+		}
+		if err != nil || len(f.Routes) != c.routes || warns != c.warns {
 			t.Errorf("%s: routes %q, warns: %v: %v", name, f.Routes, warns, err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"slices"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/image"
@@ -70,6 +71,12 @@ type Build struct {
 	stateful     string           // see pack.Artifact
 	forwarded    []pack.Forwarded // likewise
 	timers       []pack.Timer     // likewise
+	keyed        []pack.Forwarded // likewise
+
+	// See Objection. packed and ifPublic are about the files, and objections about the version. sessions names a
+	// library.
+	packed, ifPublic, objections []string
+	sessions                     string
 }
 
 // New checks a patch, and reads its files of variables. An example needs no name.
@@ -83,6 +90,10 @@ func New(name string, p *setting.Patch, deps Deps) (_ *Build, err error) {
 	}
 	if b.given.Variables, err = input.Variables("--env", deps.Stdin, p.EnvFiles, nil); err != nil {
 		return nil, &Error{"env-file", err}
+	}
+	b.Omit = slices.Clone(b.Omit)
+	for _, file := range p.EnvFiles { // the function gets their variables, and a server could publish the files
+		b.Omit = append(b.Omit, input.Identify(deps.Stdin, file)...)
 	}
 	variables, err := input.Variables("--env", nil, nil, p.Env)
 	if err != nil {
@@ -173,12 +184,14 @@ func (b *Build) Resolve(previous *api.Function) (api.Function, error) {
 	if err != nil {
 		return f, usage("secret", "%v", err)
 	}
+	b.objections = slices.Clone(b.dependencies.objections)
 	b.addInstalled(&f)
 	b.setNodeEnv(&f)
 	b.storeBundling(previous, &f)
 	b.deriveRoutes(previous, &f)
+	b.checkKeys(&f)
 	b.adviseTimers(&f)
-	b.warnIgnored(&f)
+	b.checkProject(&f)
 	return f, nil
 }
 
@@ -223,7 +236,7 @@ func (b *Build) Warnings(f *api.Function, started bool) (warnings []string) {
 	if hint := cmp.Or(b.buildHint(f), b.installHint(f)); hint != "" && !started {
 		warnings = append(warnings, hint)
 	}
-	if b.stateful != "" && !f.SingleServer {
+	if b.stateful != "" && !f.SingleServer && !b.patch.Has("single-server") {
 		warnings = append(warnings, b.stateful+" need a single process: deploy again with --single-server")
 	}
 	return warnings

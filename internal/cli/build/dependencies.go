@@ -28,6 +28,7 @@ type installation struct {
 
 // dependencies are those that the code declares.
 type dependencies struct {
+	objections []string // see Build.Objection
 	installation
 	project *install.Project // nil if it declares none
 	target  install.Target
@@ -134,6 +135,7 @@ func (b *Build) install(ctx context.Context, previous *api.Function) error {
 // useLayer keeps what was installed, and warns about it. mixed: nodes have different versions of the interpreter.
 func (b *Build) useLayer(layer *install.Layer, mixed bool, silentZones []string) {
 	d := &b.dependencies
+	d.objections = layer.Objections
 	for _, w := range layer.Warnings {
 		b.warnf("%s", w)
 	}

@@ -102,8 +102,12 @@ func open(f *api.Function, p *setting.Patch, interpreter string, omit []fs.FileI
 		}
 		return pack.OpenServer(p.Path, p.Command, omit...)
 	}
+	isChosen := interpreter != "" || p.Handler != "" || p.Has("web")
 	art, err := pack.Open(p.Path, interpreter, p.Handler, omit...)
-	if !errors.Is(err, pack.ErrUnclear) || interpreter != "" || p.Handler != "" || p.Has("web") {
+	if err == nil && art.AzureApplication && !isChosen { // it may export a handler for its tests
+		err = pack.ErrUnclear
+	}
+	if !errors.Is(err, pack.ErrUnclear) || isChosen {
 		return art, err
 	}
 	server, no := pack.OpenServer(p.Path, "", omit...)
@@ -124,6 +128,9 @@ func (b *Build) usePackage(f *api.Function, art *pack.Artifact) {
 	b.stateful = art.Stateful
 	b.forwarded = art.Forwarded
 	b.timers = art.Timers
+	b.keyed = art.Keyed
+	b.packed = art.Objections
+	b.ifPublic = nil
 	flags := "--runtime and --handler"
 	if f.Web != nil {
 		f.Web.Command, f.Env, flags = art.Command, art.Env, "--command"
@@ -141,10 +148,16 @@ func (b *Build) usePackage(f *api.Function, art *pack.Artifact) {
 	}
 }
 
-// warnUnset warns of the settings that the code expects, and that the patch does not name.
+// warnUnset reports the settings that the code expects, and that the patch does not name.
 func (b *Build) warnUnset(expected []pack.Expectation) {
 	for _, e := range expected {
-		if !b.patch.Has(e.Key) {
+		switch {
+		case e.Key != "" && b.patch.Has(e.Key):
+		case e.Stops == pack.Always:
+			b.packed = append(b.packed, e.Warning)
+		case e.Stops == pack.IfPublic:
+			b.ifPublic = append(b.ifPublic, e.Warning)
+		default:
 			b.warnf("%s", e.Warning)
 		}
 	}

@@ -8,35 +8,31 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/cli/foreign"
 )
 
 // inlinedRE matches the variables that front ends read while they are built.
 var inlinedRE = regexp.MustCompile(`^(?:VITE|NEXT_PUBLIC|PUBLIC|REACT_APP|GATSBY|VUE_APP|EXPO_PUBLIC)_`)
 
-var phpRE = regexp.MustCompile(`(?:^|[\s/;&'"])php[\d.]*\s+(?:-|artisan|\S+\.php)`)
-
-// phpSettingsRE matches the flags and variables with which an author configures PHP.
-var phpSettingsRE = regexp.MustCompile(`php.*\s(?:-c|--php-ini)|display_errors|PHPRC|PHP_INI_SCAN_DIR`)
-
-// lacksPHPSettings reports whether a server runs the node's PHP, whose php.ini a sandbox hides, with none of its own.
-func lacksPHPSettings(f *api.Function) bool {
-	if f.Web == nil || f.Package == api.PackageImage || f.Env["PHPRC"] != "" || f.Env["PHP_INI_SCAN_DIR"] != "" {
-		return false
+// checkProject names what the project's author has configured, and what has no effect on the version.
+func (b *Build) checkProject(f *api.Function) {
+	if f.IsPublic() {
+		b.objections = append(b.objections, b.ifPublic...)
 	}
-	return phpRE.MatchString(f.Web.Command) && !phpSettingsRE.MatchString(f.Web.Command)
-}
-
-// warnIgnored names what the project's author has configured, and what has no effect on the version.
-func (b *Build) warnIgnored(f *api.Function) {
 	if b.patch.Path != "" {
+		if file := foreign.Authorizer(b.patch.Path); file != "" && f.IsPublic() && !b.patch.Has("path") {
+			b.objectf("%s has an authorizer, %s", file, pack.NoAuthorizer)
+		}
+		if dropped := foreign.DroppedByWorker(b.patch.Path, f); dropped != "" {
+			b.objectf("%s", dropped)
+		}
+		if f.Web != nil && !b.patch.Has("single-server") {
+			b.sessions = foreign.SessionLibrary(b.patch.Path)
+		}
 		for _, w := range foreign.Ignored(b.patch.Path, f) {
 			b.warnf("%s", w)
 		}
-	}
-	if lacksPHPSettings(f) {
-		b.warnf("PHP has no php.ini in an isolated sandbox, so it shows visitors stack traces, which can contain " +
-			`secrets, and cannot store sessions: see "PHP" in docs/guides/web.md`)
 	}
 	var missed []string
 	for _, name := range slices.Sorted(maps.Keys(f.Env)) {

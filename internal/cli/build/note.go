@@ -2,6 +2,8 @@ package build
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/rubato-faas/rubato/internal/cli/input"
 )
@@ -45,6 +47,27 @@ func (b *Build) notef(kind NoteKind, subject, format string, args ...any) {
 }
 
 func (b *Build) warnf(format string, args ...any) { b.notef(Warning, "", format, args...) }
+
+// objectf notes a danger that stops the deployment. It is no error of the build, since a version that is deployed
+// already must not keep its application from being applied.
+func (b *Build) objectf(format string, args ...any) {
+	b.objections = append(b.objections, fmt.Sprintf(format, args...))
+}
+
+// Objection returns why the version of the last Resolve must not be deployed, or nil. isNew: it is its function's
+// first.
+func (b *Build) Objection(isNew bool) error {
+	all := slices.Concat(b.packed, b.objections)
+	if isNew && b.sessions != "" {
+		all = append(all, fmt.Sprintf("%s can keep sessions in memory, which fail unless one process gets all calls: "+
+			"deploy with --single-server, or with --single-server=false if the server keeps none (app.yaml: "+
+			"single-server)", b.sessions))
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return input.Usage("%s", strings.Join(all, "\n"))
+}
 
 // Error is an error that the value of one setting has caused. Other errors of a build are about the code.
 type Error struct {

@@ -53,6 +53,9 @@ func (a *Applier) Apply(ctx context.Context, s Source, prune bool) (*manifest.Pl
 		if err != nil {
 			return nil, err
 		}
+		if err := a.objections(ctx, plan); err != nil {
+			return nil, err
+		}
 		return plan, cmp.Or(a.Staging.Check(), a.stage(ctx, plan))
 	}, func(plan *manifest.Plan) error {
 		if a.printNotes(plan); a.DryRun {
@@ -115,6 +118,9 @@ func (a *Applier) carryOut(ctx context.Context, plan *manifest.Plan) error {
 		c := &plan.Changes[i]
 		err := a.deploy(ctx, c)
 		if err == nil {
+			if a.restored != nil && c.Schedule != nil { // this tells the gateway that the schedule is not new
+				c.Schedule.Spec.SinceMs = a.restored.Schedules[c.Name].SinceMs
+			}
 			err = a.Configure(ctx, c)
 		}
 		if err != nil {

@@ -37,6 +37,8 @@ type Deployer struct {
 	// Example finds a built-in example.
 	Example func(name string) (build.Example, error)
 	Staging Staging
+	// KeepAliases confirms that aliases may stay outside a function's new zones.
+	KeepAliases bool
 	// Rollout is the one that the command has started or found, or nil.
 	Rollout *rollout.Group
 }
@@ -108,6 +110,9 @@ func (d *Deployer) merge(ctx context.Context, b *build.Build, p *setting.Patch) 
 		return before, err
 	}
 	f := manifest.Spec(&resolved)
+	if err := cmp.Or(b.Objection(previous == nil), d.checkPins(ctx, &before, &f)); err != nil {
+		return before, err
+	}
 	f.URL, f.Controls, f.IfVersion = before.URL, before.Controls, &before.Version
 	f.WithMaxRunning = p.Controls(api.Controls{}).MaxRunning
 	if d.Staging.Waves != nil && previous == nil {
@@ -180,7 +185,7 @@ func (d *Deployer) deployed(ctx context.Context, name string) (*api.Function, er
 func (d *Deployer) printURL(f *client.Function) {
 	switch {
 	case f.URL == "":
-	case f.HTTP != nil && f.HTTP.Public && !f.Controls.Private:
+	case isPublic(f) && !f.Controls.Private:
 		fmt.Fprintf(d.Stderr, "anyone can call it at %s\n", f.URL)
 	case d.HasToken:
 		fmt.Fprintf(d.Stderr, "with a token, call it at %s\n", f.URL)

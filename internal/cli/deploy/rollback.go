@@ -14,11 +14,21 @@ import (
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
 )
 
-// Previous deploys one of a function's versions again: the number to, or with 0 the last but one. It has no condition:
-// starting over after a concurrent deployment would bring back the version that the user wants to leave.
+// Revert is what a user asks of Previous.
+type Revert struct {
+	// To is the number of a version, or 0 for the last but one.
+	To      uint64
+	NoCheck bool
+	// Public says whether a public version may open a closed function. With nil, that is an error.
+	Public *bool
+}
+
+// Previous deploys one of a function's versions again. It has no condition: starting over after a concurrent deployment
+// would bring back the version that the user wants to leave.
 func (d *Deployer) Previous(
-	ctx context.Context, name string, versions []client.Function, to uint64, noCheck bool,
+	ctx context.Context, name string, versions []client.Function, r Revert,
 ) (client.Function, error) {
+	to := r.To
 	if len(versions) < 2 {
 		return client.Function{}, fmt.Errorf("%w: %s has no previous version", api.ErrNotFound, name)
 	}
@@ -39,7 +49,15 @@ func (d *Deployer) Previous(
 	}
 	f := versions[at]
 	f.App = versions[newest].App // an application may have adopted the function since
-	deployed, err := d.Version(ctx, f, nil, checkFor(&f, true, noCheck).forRollback())
+	switch {
+	case !isPublic(&f):
+	case r.Public == nil && !isPublic(&versions[newest]):
+		return f, input.Usage("version %d of %s is public, and the current one is not: add --public to open the "+
+			"function, or --public=false to keep it closed", to, name)
+	case r.Public != nil:
+		f.HTTP.Public = *r.Public
+	}
+	deployed, err := d.Version(ctx, f, nil, checkFor(&f, true, r.NoCheck).forRollback())
 	if errors.Is(err, api.ErrInvalid) && strings.Contains(err.Error(), "put it under /v1/artifacts/") {
 		return f, fmt.Errorf("%w: the code of version %d of %s was deleted to free space: deploy it from its source",
 			api.ErrNotFound, to, name)
@@ -49,6 +67,8 @@ func (d *Deployer) Previous(
 	}
 	return deployed, err
 }
+
+func isPublic(f *client.Function) bool { return f.HTTP != nil && f.HTTP.Public }
 
 // warnOfAliases names the aliases that still use a version that a rollback has undone: one between the restored
 // version and its new copy. They are not moved, since their owner has chosen their versions.

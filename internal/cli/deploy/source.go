@@ -105,7 +105,7 @@ func (d *Deployer) Read(ctx context.Context, s Source, pack PackFunc) (*manifest
 	}
 	at := Location{Dir: filepath.Dir(name)}
 	for _, path := range append([]string{name}, s.VarFiles...) {
-		at.Omit = append(at.Omit, identify(d.Stdin, path)...)
+		at.Omit = append(at.Omit, input.Identify(d.Stdin, path)...)
 	}
 	if name == input.Stdio {
 		name = "stdin"
@@ -148,22 +148,6 @@ func (s *Source) variables(stdin io.Reader) (map[string]manifest.Value, error) {
 		}
 	}
 	return values, add("--var", nil, s.Vars)
-}
-
-// identify returns a file, and the link to it if name is one.
-func identify(stdin io.Reader, name string) (found []fs.FileInfo) {
-	add := func(info fs.FileInfo, err error) {
-		if err == nil {
-			found = append(found, info)
-		}
-	}
-	if name != input.Stdio {
-		add(os.Stat(name))
-		add(os.Lstat(name))
-	} else if in, ok := stdin.(*os.File); ok {
-		add(in.Stat())
-	}
-	return found
 }
 
 // Pack is Function with --reset, up to the upload. It sets fn.Spec and fn.Controls, and reports errors to file.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/cli/deploy"
+	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
 	"github.com/rubato-faas/rubato/internal/cli/watch"
 )
@@ -167,6 +168,9 @@ func (l *loop) deploy(ctx context.Context, fn *manifest.Function, start time.Tim
 	}
 	for _, note := range p.Notes {
 		l.notice(fn.Name, note.Brief())
+	}
+	if err := p.Build.Objection(true); err != nil { // nothing leaves this machine
+		l.notice(fn.Name, "warning: rubato deploy would reject this: "+input.Message(err))
 	}
 	check := deploy.FastCheck // also of a first version: its errors appear at once, and its first call is warm
 	if p.NoCheck {

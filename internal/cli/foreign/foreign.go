@@ -22,7 +22,7 @@ const maxBytes = 1 << 20
 // Ignored returns a warning for each file in dir with settings that the version lacks.
 func Ignored(dir string, f *api.Function) []string {
 	all := []string{
-		ignoredByWorker(dir, f), ignoredProcesses(dir), ignoredHooks(dir, f), ignoredServerless(dir), ignoredAzure(dir, f),
+		ignoredByWorker(dir, f), ignoredProcesses(dir), ignoredHooks(dir, f), ignoredServerless(dir),
 	}
 	return slices.DeleteFunc(all, func(warning string) bool { return warning == "" })
 }
@@ -77,20 +77,51 @@ func ignoredHooks(dir string, f *api.Function) string {
 		"script")
 }
 
-// ignoredAzure is for an application that also exports a Lambda handler, which takes precedence.
-func ignoredAzure(dir string, f *api.Function) string {
-	if f.Web != nil || !pack.IsAzureApplication(dir) {
-		return ""
+var serverlessFiles = []string{"serverless.yml", "serverless.yaml", "serverless.ts"}
+
+var authorizerRE = regexp.MustCompile(`(?m)^[^#\n]*\bauthorizer["']?\s*:`)
+
+// Authorizer returns the name of a file in dir that puts an authorizer before a function, or "".
+func Authorizer(dir string) string {
+	for _, name := range serverlessFiles {
+		if authorizerRE.Match(read(dir, name)) {
+			return name
+		}
 	}
-	return "this is also an application of Azure Functions, but it runs as a Lambda handler, so its routes and keys " +
-		"are not checked: to apply them, deploy with --web"
+	return ""
 }
 
 func ignoredServerless(dir string) string {
-	for _, name := range []string{"serverless.yml", "serverless.yaml", "serverless.ts"} {
+	for _, name := range serverlessFiles {
 		if len(read(dir, name)) > 0 {
 			return name + " is not supported, so its variables, events, authorizers and resources are ignored: see " +
 				"--env, --route, --event-format and rubato schedule"
+		}
+	}
+	return ""
+}
+
+// sessionLibraries keep sessions in a server's memory, unless the server is configured otherwise.
+var sessionLibraries = []string{
+	"socket.io", "@nestjs/platform-socket.io", "@modelcontextprotocol/sdk", "@modelcontextprotocol/server",
+}
+
+// pythonSessionsRE matches such a library in a list of requirements.
+var pythonSessionsRE = regexp.MustCompile(
+	`(?im)(?:^[ \t]*|["'])(gradio|(?:python|flask)[-_]socketio|(?:fast)?mcp)[ \t]*(?:[\[=<>~!;]|["'][,\]]|\r?$)`)
+
+// SessionLibrary returns a direct dependency of the project in dir that keeps sessions, or "".
+func SessionLibrary(dir string) string {
+	var p struct{ Dependencies map[string]string }
+	_ = json.Unmarshal(read(dir, "package.json"), &p) // package pack reports a malformed one
+	for _, name := range sessionLibraries {
+		if _, ok := p.Dependencies[name]; ok {
+			return name
+		}
+	}
+	for _, file := range []string{"requirements.txt", "pyproject.toml"} {
+		if found := pythonSessionsRE.FindSubmatch(read(dir, file)); found != nil {
+			return string(found[1])
 		}
 	}
 	return ""

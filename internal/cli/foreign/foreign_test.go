@@ -50,21 +50,3 @@ func FuzzCommentsLeaveStringsAlone(f *testing.F) {
 		}
 	})
 }
-
-func TestAzureApplicationAsLambdaHandlerWarns(t *testing.T) {
-	dir := t.TempDir()
-	const manifest = `{"main": "index.js", "dependencies": {"@azure/functions": "^4"}}`
-	for name, text := range map[string]string{"host.json": "{}", "package.json": manifest} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	f := &api.Function{}
-	if got := strings.Join(Ignored(dir, f), "\n"); !strings.Contains(got, "deploy with --web") {
-		t.Errorf("a Lambda handler: got %q", got)
-	}
-	f.Web = &api.Web{}
-	if got := Ignored(dir, f); len(got) > 0 {
-		t.Errorf("a web server: got %q", got)
-	}
-}

@@ -18,22 +18,56 @@ func ScheduledPath(cron string) string {
 	return "/cdn-cgi/handler/scheduled?cron=" + url.QueryEscape(cron)
 }
 
+// readWrangler returns the name of a project's file, which is empty if it has none, and its settings.
+func readWrangler(dir string) (name string, _ *pack.Wrangler, _ error) {
+	for _, name := range pack.WranglerFiles {
+		if text := read(dir, name); len(text) > 0 {
+			w, err := pack.ParseWrangler(name, text)
+			return name, w, err
+		}
+	}
+	return "", nil, nil
+}
+
+// unsetVariables returns the keys of those of Wrangler's variables that a version lacks.
+func unsetVariables(w *pack.Wrangler, f *api.Function) (keys []string) {
+	for _, variable := range slices.Sorted(maps.Keys(w.Vars)) {
+		if _, isSet := f.Env[variable]; !isSet && f.Secrets[variable] == "" && !workerd.Runs(f) {
+			keys = append(keys, "vars."+variable)
+		}
+	}
+	return keys
+}
+
+func isFetchHandler(f *api.Function) bool {
+	return f.Web != nil && f.Web.Command == "" && f.Interpreter == pack.Node
+}
+
+// DroppedByWorker says which variables and bindings a Worker on Node.js would lack, and is empty without any. Code that
+// finds no REQUIRE_LOGIN, or no rate limiter, may well go on without.
+func DroppedByWorker(dir string, f *api.Function) string {
+	name, w, err := readWrangler(dir)
+	switch {
+	case name == "" || !isFetchHandler(f):
+		return ""
+	case err != nil:
+		return fmt.Sprintf("%s may have variables or bindings, but cannot be read: %v", name, err)
+	case len(w.Bindings) > 0:
+		return warning(name, w.Bindings, "Rubato has no such bindings: remove them, and call those services over HTTP")
+	}
+	return warning(name, unsetVariables(w, f), "The Worker would run without them: deploy with --build --runtime "+
+		"workerd, set them with --env, or run rubato import "+filepath.Join(dir, name))
+}
+
 func ignoredByWorker(dir string, f *api.Function) string {
-	i := slices.IndexFunc(pack.WranglerFiles, func(name string) bool { return len(read(dir, name)) > 0 })
-	if i < 0 {
+	name, w, err := readWrangler(dir)
+	if name == "" || DroppedByWorker(dir, f) != "" {
 		return ""
 	}
-	name := pack.WranglerFiles[i]
-	w, err := pack.ParseWrangler(name, read(dir, name))
 	if err != nil {
 		return fmt.Sprintf("the settings in %s are ignored, and cannot be listed: %v", name, err)
 	}
-	var importable []string
-	for _, variable := range slices.Sorted(maps.Keys(w.Vars)) {
-		if _, isSet := f.Env[variable]; !isSet && f.Secrets[variable] == "" && !workerd.Runs(f) {
-			importable = append(importable, "vars."+variable)
-		}
-	}
+	importable := unsetVariables(w, f)
 	others := w.Others
 	if workerd.Runs(f) {
 		others = slices.DeleteFunc(others, pack.AppliedOnWorkerd)

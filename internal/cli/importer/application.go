@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/cron"
 	"github.com/rubato-faas/rubato/internal/cli/input"
+	"github.com/rubato-faas/rubato/internal/cli/manifest"
 	"github.com/rubato-faas/rubato/internal/gateway/manage"
 )
 
@@ -95,7 +96,7 @@ var plainRE = regexp.MustCompile(`^[\w./][\w ./{}+-]*$`)
 
 // scalar returns text that is read back unchanged. So is ${NAME}, because the file declares no variables.
 func scalar(text string) *yaml.Node {
-	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
+	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: manifest.Escape(text)}
 	if !plainRE.MatchString(text) {
 		n.Style = yaml.DoubleQuotedStyle
 	}

@@ -24,7 +24,7 @@ type function struct {
 var translatedProperties = []string{
 	"FunctionName", "CodeUri", "Handler", "Runtime", "PackageType", "ImageUri", "Layers", "MemorySize", "Timeout",
 	"ReservedConcurrentExecutions", "ProvisionedConcurrencyConfig", "EventInvokeConfig", "Environment", "Events",
-	"FunctionUrlConfig", "Policies", "Description", "Tags", "Architectures", "TenancyConfig",
+	"FunctionUrlConfig", "Policies", "Description", "Tags", "Architectures",
 }
 
 func (f *function) get(path ...string) any { return at(f.properties, path...) }
@@ -37,9 +37,6 @@ func (f *function) translate() {
 	f.setLimits()
 	f.setEvents()
 	f.setVariables()
-	if f.get("TenancyConfig") != nil {
-		f.notef(access, "TenancyConfig left out: the calls of all its tenants share sandboxes. Deploy one function for each")
-	}
 	rest := otherKeys(f.properties, translatedProperties...)
 	if !f.setCalls() {
 		rest = append(rest, "Policies")

@@ -45,7 +45,7 @@ func (a *application) fromOpenLambda(doc object) error {
 		if key != "reuse-sandbox" {
 			a.note(ignored, key, "ignored")
 		} else if !isTrue(doc[key]) {
-			a.note(access, key, "sandboxes are reused, so a call sees what earlier ones left in memory and in /tmp")
+			a.note(access, key, "sandboxes are always reused, so apply rejects the function until you remove this key")
 		}
 	}
 	return nil

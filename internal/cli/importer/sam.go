@@ -203,6 +203,12 @@ func (t *template) noteResource(id string) {
 // addFunction adds a function with its name and code. It returns nil if the code cannot run here.
 func (t *template) addFunction(id string) *function {
 	f := &function{template: t, entry: &entry{}, id: id, properties: t.properties(id)}
+	for _, protection := range pack.Protections {
+		if v := f.get(protection); v != nil && v != "" {
+			t.note(access, id, "function left out: Rubato cannot apply its %s. To deploy it without, remove that", protection)
+			return nil
+		}
+	}
 	if err := f.setCode(); err != nil {
 		t.note(omitted, id, "function left out: %v", err)
 		return nil

@@ -39,6 +39,8 @@ type Layer struct {
 	Native   bool
 	Stateful string
 	Warnings []string
+	// Objections are as in pack.Artifact.
+	Objections []string
 }
 
 // job is an installation, as far as the project's files determine it.
@@ -56,8 +58,9 @@ type job struct {
 	// sources are the siblings whose files go into the layer, by directory.
 	sources map[string]*source
 	// warnings are those that need no installation. unbuilt is one that does not apply after a build.
-	warnings []string
-	unbuilt  string
+	warnings   []string
+	objections []string
+	unbuilt    string
 	// hasPostinstall: the project has a script for Target.OwnScripts.
 	hasPostinstall bool
 	// own is a Python project with a src layout, and protocol that of its application.
@@ -152,6 +155,7 @@ func (p *Project) Install(ctx context.Context, t Target, cache Cache, progress i
 			return nil, err
 		}
 	}
+	l.Objections = j.objections
 	if l.Warnings = append(l.Warnings, j.warnings...); j.unbuilt != "" && !t.OwnScripts {
 		l.Warnings = append(l.Warnings, j.unbuilt)
 	}

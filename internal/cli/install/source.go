@@ -45,6 +45,7 @@ func (j *job) packSources() error {
 		if err != nil {
 			return fmt.Errorf("pack the dependency %s: %w", s.name, err)
 		}
+		j.objections = append(j.objections, a.Objections...)
 		for _, w := range a.Warnings {
 			j.warnf("the dependency %s: %s", s.name, w)
 		}

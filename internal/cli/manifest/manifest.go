@@ -30,6 +30,8 @@ type File struct {
 	name     string
 	problems []problem
 	warnings []string
+	// objections are errors unless the file is applied already, which an earlier release may have done.
+	objections []string
 }
 
 // Entry is a function, a schedule or a source as it is written.

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -135,11 +136,16 @@ func (f *File) Plan(s *State, prune bool) (*Plan, error) {
 		want.Spec.App = f.App
 	}
 	p.addFunctions(f, s)
+	objections := slices.Clone(f.objections)
 	for _, want := range f.Schedules {
 		want.Spec.App = f.App
 		p.addSchedule(want, s, f.zonesOf(want.Spec.Function, s))
 		for _, w := range cron.Warnings(want.Spec.Cron) {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("schedule %s: %s", want.Name, w))
+			if w = fmt.Sprintf("schedule %s: %s", want.Name, w); want.Spec.Cron == s.Schedules[want.Name].Cron {
+				p.Warnings = append(p.Warnings, w)
+			} else {
+				objections = append(objections, w)
+			}
 		}
 	}
 	for _, want := range f.Sources {
@@ -151,6 +157,10 @@ func (f *File) Plan(s *State, prune bool) (*Plan, error) {
 		want.Spec.App = f.App
 		p.addSource(want, s)
 	}
+	if len(objections) > 0 && len(p.Changes) > 0 {
+		return nil, errors.New(strings.Join(objections, "\n"))
+	}
+	p.Warnings = append(p.Warnings, objections...)
 	if prune {
 		p.addDeletions(f, s, deletions)
 	} else {

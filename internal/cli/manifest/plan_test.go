@@ -134,8 +134,8 @@ func TestSchedulesAreLimited(t *testing.T) {
 	for i := range manage.MaxSchedules - 1 {
 		s.Schedules[fmt.Sprint("s", i)] = api.Schedule{}
 	}
-	const text = "app: a\nschedules:\n  s0: &s {cron: '0 0 */2 * SAT', function: f}\n  last: *s\n"
-	if p, err := parse(text).Plan(s, false); err != nil || !strings.Contains(p.String(), "warning: schedule last: it") {
+	const text = "app: a\nschedules:\n  s0: &s {cron: '0 0 * * SAT', function: f}\n  last: *s\n"
+	if p, err := parse(text).Plan(s, false); err != nil || !strings.Contains(p.String(), "schedule last") {
 		t.Errorf("at the limit: %v%v", p, err)
 	}
 	_, err := parse(text+"  more: *s").Plan(s, false)
@@ -156,6 +156,26 @@ func TestSchedulesFollowTheirTarget(t *testing.T) {
 		p, err := parse("app: a\nschedules: {s: {cron: '@daily', "+settings+"}}").Plan(s, false)
 		if got := fmt.Sprint(p, err); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", settings, got, want)
+		}
+	}
+}
+
+func TestWhatIsAppliedAlreadyIsNotRejected(t *testing.T) {
+	for text, stored := range map[string]api.Schedule{
+		"cron: '0 0 */2 * SAT'":         {Cron: "0 0 */2 * SAT"},
+		"cron: '@daily', payload: $KEY": {Cron: "@daily", Payload: "$KEY"},
+	} {
+		s := emptyState()
+		s.Functions["f"] = client.Function{}
+		file := "app: a\nschedules:\n  s: {function: f, " + text + "}"
+		if _, err := parse(file).Plan(s, false); err == nil {
+			t.Errorf("%s is created", text)
+		}
+		stored.App = "a"
+		stored.Function = "f"
+		s.Schedules["s"] = stored
+		if p, err := parse(file).Plan(s, false); err != nil || len(p.Changes) != 0 || len(p.Warnings) != 1 {
+			t.Errorf("%s: %v%v", text, p, err)
 		}
 	}
 }

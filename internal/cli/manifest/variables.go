@@ -26,13 +26,20 @@ const (
 
 var (
 	isVariableName = regexp.MustCompile(`^` + variableName + `$`).MatchString
-	// reference matches ${NAME}, and $${NAME}, which stands for that text.
-	reference = regexp.MustCompile(`\$?\$\{` + variableName + `\}`)
-	// shellReference matches ${NAME}, the start of ${NAME:-DEFAULT} and the like, and a value that is only $NAME.
-	shellReference = regexp.MustCompile(`\$\{` + variableName + `(?:\}|:?[-?=+])|^\$[A-Z][A-Z0-9_]*$`)
+	// reference matches ${NAME}, and the start of a shell's ${NAME:-DEFAULT} and the like. A further $ escapes it.
+	reference = regexp.MustCompile(`\$?\$\{` + variableName + `(?:\}|:?[-?=+])`)
+	// isBareReference matches a value that is only $NAME.
+	isBareReference = regexp.MustCompile(`^\$[A-Z][A-Z0-9_]*$`).MatchString
 )
 
 func referenced(ref string) (name string) { return strings.Trim(ref, "${}") }
+
+// Escape returns the value of a file that stands for a text.
+func Escape(text string) string {
+	return reference.ReplaceAllStringFunc(text, func(ref string) string {
+		return strings.Replace(ref, "${", "$${", 1)
+	})
+}
 
 // expand replaces the references to declared variables in the document's values, and in the names of its entries. It
 // works on parsed scalars, so a value cannot change the structure or a line number. After false, the rest of the file
@@ -49,6 +56,12 @@ func (f *File) expand(root *yaml.Node, given map[string]Value) bool {
 		return false
 	}
 	e.names, e.checked = slices.Collect(maps.Keys(e.values)), map[unexpanded]bool{}
+	for _, p := range new(File).pairs(declared.value, "") {
+		if _, isSet := given[p.key]; !isSet && !isBareReference(p.value.Value) {
+			e.checkUnexpanded(p.value, false)
+			e.values[p.key] = reference.ReplaceAllStringFunc(p.value.Value, e.replace) // only escapes are left
+		}
+	}
 	for _, p := range top {
 		if p.key == "functions" || p.key == "schedules" || p.key == "sources" {
 			e.keys(p.value)
@@ -128,8 +141,8 @@ func (e *expansion) walk(n *yaml.Node, shell bool) {
 		return
 	}
 	e.seen[n] = true
+	e.checkUnexpanded(n, shell)
 	n.Value = reference.ReplaceAllStringFunc(n.Value, e.replace)
-	e.warnUnexpanded(n, shell)
 	for i, child := range n.Content {
 		if n.Kind != yaml.MappingNode {
 			e.walk(child, shell)
@@ -153,10 +166,10 @@ func (e *expansion) keys(n *yaml.Node) {
 func (e *expansion) replace(ref string) string {
 	value, declared := e.values[referenced(ref)]
 	switch {
-	case !declared:
-		return ref
 	case strings.HasPrefix(ref, "$$"):
 		return ref[1:]
+	case !declared:
+		return ref
 	}
 	if e.budget -= len(value); e.budget < 0 {
 		return ""
@@ -164,30 +177,33 @@ func (e *expansion) replace(ref string) string {
 	return value
 }
 
-// warnUnexpanded reports what still looks like a variable in an expanded value. As a key or a password, that text would
+// checkUnexpanded reports what looks like a variable, but would stay in a value. As a key or a password, that text would
 // work, and anybody could guess it.
-func (e *expansion) warnUnexpanded(n *yaml.Node, shell bool) {
-	for _, ref := range shellReference.FindAllString(n.Value, -1) {
-		_, declared := e.values[referenced(ref)]
-		plain, key := strings.HasSuffix(ref, "}"), unexpanded{ref, shell}
-		if plain && declared || e.checked[key] || len(e.checked) >= maxProblems { // a declared one was escaped
+func (e *expansion) checkUnexpanded(n *yaml.Node, shell bool) {
+	report := func(to *[]string, ref, problem string) {
+		if key := (unexpanded{ref, shell}); !e.checked[key] && len(e.checked) < maxProblems {
+			e.checked[key] = true
+			*to = append(*to, fmt.Sprintf("%s:%d: %.80s %s", e.file.name, n.Line, ref, problem))
+		}
+	}
+	if isBareReference(n.Value) && !shell && n.Value != "$LATEST" {
+		report(&e.file.objections, n.Value, "is not expanded: write ${NAME}. For the text itself, make it the default "+
+			"of a variable")
+	}
+	const escape = ". For the text itself, write $${"
+	for _, ref := range reference.FindAllString(n.Value, -1) {
+		if _, declared := e.values[referenced(ref)]; declared || strings.HasPrefix(ref, "$$") {
 			continue
 		}
-		e.checked[key] = true
-		var problem string
+		isPlain := strings.HasSuffix(ref, "}")
 		switch similar := suggestVariable(referenced(ref), e.names); {
-		case plain && similar != "":
-			problem = "is not declared, and stays as it is" + similar
+		case shell && isPlain && similar != "":
+			report(&e.file.warnings, ref, "is not declared, and stays as it is"+similar)
 		case shell:
-			continue
-		case plain:
-			problem = "is not declared, and stays as it is: declare it under variables, or use a secret"
-		default:
-			if strings.HasPrefix(ref, "${") {
-				ref += "...}" // the rest may be a secret
-			}
-			problem = "stays as it is: only the form ${NAME} is expanded"
+		case isPlain:
+			report(&e.file.objections, ref, "is not declared"+similar+": declare it under variables, or use a secret"+escape)
+		default: // the rest may be a secret
+			report(&e.file.objections, ref+"...}", "is not expanded: write ${NAME}, and its default under variables"+escape)
 		}
-		e.file.warnings = append(e.file.warnings, fmt.Sprintf("%s:%d: %.80s %s", e.file.name, n.Line, ref, problem))
 	}
 }

@@ -38,7 +38,7 @@ func TestVariablesAreText(t *testing.T) {
 		want := Entry{Name: "api-prod", Line: 9, Settings: []Setting{
 			{"path", 10, []string{"f"}}, {"memory", 11, []string{"0128"}}, {"public", 12, []string{"true"}},
 			{"tag", 13, []string{text, text}},
-			{"env", 14, []string{"OTHER=$STAGE ${PORT} $${PORT} ${STAGE} ${STAGE:-x} ${stage}"}},
+			{"env", 14, []string{"OTHER=$STAGE ${PORT} ${PORT} ${STAGE} ${STAGE:-x} ${stage}"}},
 		}}
 		if d := cmp.Diff(want, f.Functions[0].Entry); d != "" || f.App != "shop-prod" {
 			t.Errorf("%q: app %s, %s", text, f.App, d)
@@ -46,35 +46,37 @@ func TestVariablesAreText(t *testing.T) {
 		if got, want := f.Schedules[0].Spec.Payload, `{"${STAGE}":`+quote(text)+`}`; got != want {
 			t.Errorf("payload %s, want %s", got, want)
 		}
-		warnings := []string{
-			"app.yaml:15: ${PORT} is not declared, and stays as it is: declare it under variables, or use a secret",
-			"app.yaml:15: ${STAGE:-...} stays as it is: only the form ${NAME} is expanded",
-			"app.yaml:15: ${stage} is not declared, and stays as it is (did you mean STAGE?)",
+		const escape = ". For the text itself, write $${"
+		objections := []string{
+			"app.yaml:15: ${PORT} is not declared: declare it under variables, or use a secret" + escape,
+			"app.yaml:15: ${STAGE:-...} is not expanded: write ${NAME}, and its default under variables" + escape,
+			"app.yaml:15: ${stage} is not declared (did you mean STAGE?): declare it under variables, or use a secret" + escape,
 		}
-		if d := cmp.Diff(warnings, f.warnings); d != "" {
+		if d := cmp.Diff(objections, f.objections); d != "" {
 			t.Error(d)
 		}
 	}
 }
 
-func TestAFileWithoutVariablesIsLiteral(t *testing.T) {
+func TestEscapesNeedNoVariables(t *testing.T) {
 	f := parse(function + "    tag: ${A} $${A} $$")
-	if got := f.Functions[0].Value("tag"); got != "${A} $${A} $$" || f.Err() != nil {
+	if got := f.Functions[0].Value("tag"); got != "${A} ${A} $$" || f.Err() != nil {
 		t.Errorf("tag %q, error %v", got, f.Err())
 	}
 }
 
-func TestUnexpandedReferencesGetAWarning(t *testing.T) {
+func TestUnexpandedReferencesAreRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		function + "    env: [K=$2b$12$abc, PRICE=$5]":           "",
+		function + "    env: {K: $LATEST, L: '$${KEY}'}":         "",
 		function + "    command: serve ${PORT} ${A:-b}":          "",
 		"x-c: &c serve ${PORT}\n" + function + "    command: *c": "",
 		function + "    env:\n      K: ${KEY}":                   "app.yaml:6: ${KEY} is not declared",
-		function + "    env: {K: $KEY}":                          "app.yaml:5: $KEY stays",
+		function + "    env: {K: $KEY}":                          "app.yaml:5: $KEY is not expanded",
 		function + "    command: a ${KEY}\n    env: K=x${KEY}":   "app.yaml:6: ${KEY} is not declared",
-		function + "    env: K=${A}\nvariables:\n  A: ${OTHER}":  "app.yaml:5: ${OTHER} is not declared",
+		function + "    env: K=${A}\nvariables:\n  A: ${OTHER}":  "app.yaml:7: ${OTHER} is not declared",
 	} {
-		if got := strings.Join(parse(text).warnings, "\n"); !strings.HasPrefix(got, want) || want == "" && got != "" {
+		if got := strings.Join(parse(text).objections, "\n"); !strings.HasPrefix(got, want) || want == "" && got != "" {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}

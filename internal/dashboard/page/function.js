@@ -128,14 +128,18 @@ async function versions(path, headers, deployments, again) {
     el("span", {class: "quiet"}, `${kind(f)}, ${memory(f.memory_mb)}, artifact `,
       el("code", {}, f.artifact.slice(0, 12))),
     f !== newest && el("button",
-      {type: "button", onclick: () => rollBack(path, headers, {...f, app: newest.app}, again)},
+      {type: "button", onclick: () => rollBack(path, headers, f, newest, again)},
       `Roll back to version ${f.version}`))));
 }
 
 /** Deploys an earlier version again, as a new one. */
-async function rollBack(path, headers, f, again) {
+async function rollBack(path, headers, earlier, newest, again) {
+  const f = {...earlier, app: newest.app};
+  const staysClosed = f.http?.public && !newest.http?.public;
+  if (staysClosed) f.http = {...f.http, public: false};
   if (!await confirmed(`Roll back to version ${f.version}?`, `This redeploys the code and settings of version ` +
     `${f.version} as a new version. Running calls complete on the version that they started with. ` +
+    (staysClosed ? "That version was public, but callers will still need a token. " : "") +
     "You can return to the current version in the same way.", "Roll back")) return;
   const {name, tenant, version, artifact_bytes, mode, published, url, ...settings} = f; // the gateway sets these
   await change(`Cannot roll back ${name}`, path, {method: "PUT", headers, body: settings});

@@ -59,7 +59,7 @@ output "init" {
 
 output "init_sites" {
   description = "Arguments of further rubato init commands, one for each edge site."
-  value       = [for p in local.edges : "add --site ${p} ${join(" ", local.init[p])}"]
+  value       = [for p in local.edges : "add --site ${p} --unconfined ${join(" ", local.init[p])}"]
 }
 
 output "init_pools" {

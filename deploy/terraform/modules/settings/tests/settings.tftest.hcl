@@ -81,7 +81,7 @@ run "edge_site" {
     error_message = "The servers of sites reach those of the hub."
   }
   assert {
-    condition     = output.init_sites == ["add --site shop shop/t=10.2.0.2 shop/s=10.2.0.1"]
+    condition     = output.init_sites == ["add --site shop --unconfined shop/t=10.2.0.2 shop/s=10.2.0.1"]
     error_message = join(", ", output.init_sites)
   }
 }
