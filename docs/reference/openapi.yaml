@@ -2923,6 +2923,9 @@ components:
         X-Function-Version: {$ref: '#/components/headers/X-Function-Version'}
         X-Fetched-Bytes: {$ref: '#/components/headers/X-Fetched-Bytes'}
         X-S3-Cache: {$ref: '#/components/headers/X-S3-Cache'}
+        Content-Security-Policy:
+          description: Sandboxes the pages of tenants that may not use the shared origin.
+          schema: {type: string}
       content: {'*/*': {}}
 
   schemas:
@@ -5316,7 +5319,6 @@ components:
       type: object
       properties:
         forbidden: {type: array, items: {$ref: '#/components/schemas/ForbiddenVersion'}, maxItems: 1000}
-        isolates: {type: boolean, description: All nodes isolate every function.}
     ForbiddenVersion:
       description: A newest or published version that no node of the zone allows.
       type: object

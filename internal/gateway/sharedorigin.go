@@ -23,7 +23,7 @@ type sharedOrigin struct {
 	isOpen bool     // to all tenants
 	owners []string // if it is not
 	// site is nil except at a joined site, whose only tenant has nobody to be kept from.
-	site AccessStore
+	site *Deps
 
 	mu        sync.Mutex
 	countedAt time.Time
@@ -36,7 +36,7 @@ func newSharedOrigin(cfg *Config, deps *Deps) *sharedOrigin {
 		owners: append([]string{cfg.DomainTenant}, cfg.SameOriginTenants...),
 	}
 	if deps.Place.Confined() {
-		o.site = deps.Access
+		o.site = deps
 	}
 	return o
 }
@@ -53,9 +53,16 @@ func (o *sharedOrigin) siteIsShared() bool {
 	defer o.mu.Unlock()
 	if time.Since(o.countedAt) >= tenantsTTL {
 		o.countedAt = time.Now()
-		isDeleted := func(r api.Resource) bool { return r.Account.State == api.TenantDeleted }
-		accounts := slices.Clone(o.site.Resources(api.KindAccount, ""))
-		o.isShared = len(slices.DeleteFunc(accounts, isDeleted)) > 1
+		tenants := map[string]bool{}
+		for _, r := range o.site.Access.Resources(api.KindAccount, "") {
+			if r.Account.State != api.TenantDeleted {
+				tenants[r.Tenant] = true
+			}
+		}
+		for _, f := range o.site.Catalog.EachFunction { // a tenant needs no account
+			tenants[f.Tenant] = true
+		}
+		o.isShared = len(tenants) > 1
 	}
 	return o.isShared
 }

@@ -12,6 +12,9 @@ func TestOnlySomeTenantsHaveCookiesAtTheSharedOrigin(t *testing.T) {
 	site := func(tenants ...string) func(*fixture, *Deps) {
 		return func(d *fixture, deps *Deps) {
 			deps.Place = places.New("shop", "", true)
+			if len(tenants) > 0 {
+				delete(d.z.Deployed, "default/f") // its tenant has no account
+			}
 			for _, tenant := range tenants {
 				if err := d.access.SetAccount(tenant, api.Account{State: api.TenantActive}); err != nil {
 					t.Fatal(err)
@@ -24,14 +27,15 @@ func TestOnlySomeTenantsHaveCookiesAtTheSharedOrigin(t *testing.T) {
 		url     string
 		foreign bool
 	}{
-		"another tenant":  {func(*fixture, *Deps) {}, path, true},
-		"domain tenant":   {func(d *fixture, _ *Deps) { d.cfg.DomainTenant = "acme" }, path, false},
-		"listed":          {func(d *fixture, _ *Deps) { d.cfg.SameOriginTenants = []string{"acme"} }, path, false},
-		"all":             {func(d *fixture, _ *Deps) { d.cfg.SameOriginTenants = []string{"*"} }, path, false},
-		"without tokens":  {func(d *fixture, _ *Deps) { d.cfg.Auth = "off" }, path, false},
-		"at its own host": {func(d *fixture, _ *Deps) { d.cfg.Domain = "fn.test" }, "http://open--acme.fn.test/", false},
-		"its own site":    {site("acme"), path, false},
-		"a shared site":   {site("acme", "other"), path, true},
+		"another tenant":   {func(*fixture, *Deps) {}, path, true},
+		"domain tenant":    {func(d *fixture, _ *Deps) { d.cfg.DomainTenant = "acme" }, path, false},
+		"listed":           {func(d *fixture, _ *Deps) { d.cfg.SameOriginTenants = []string{"acme"} }, path, false},
+		"all":              {func(d *fixture, _ *Deps) { d.cfg.SameOriginTenants = []string{"*"} }, path, false},
+		"without tokens":   {func(d *fixture, _ *Deps) { d.cfg.Auth = "off" }, path, false},
+		"at its own host":  {func(d *fixture, _ *Deps) { d.cfg.Domain = "fn.test" }, "http://open--acme.fn.test/", false},
+		"its own site":     {site("acme"), path, false},
+		"without accounts": {site(), path, true},
+		"a shared site":    {site("acme", "other"), path, true},
 	} {
 		d := newFixture(t, "on")
 		d.cfg.SameOriginTenants = nil

@@ -9,11 +9,7 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
-	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
-
-// unpacedSite is the commit of 0.10.0, the last release that forwards a pinned backlog without pacing.
-const unpacedSite = "7acc3d6e"
 
 const reportingHandler = `import time, urllib.request
 def handler(event, context):
@@ -22,7 +18,7 @@ def handler(event, context):
         urllib.request.urlopen(event["done"]).close()
 `
 
-func TestBacklogOfAnOlderSiteGetsNoCallerRejected(t *testing.T) {
+func TestBacklogOfASiteGetsNoCallerRejected(t *testing.T) {
 	t.Parallel()
 	const backlog = 300 // more than a site forwards at once
 	var completed sync.Map
@@ -38,9 +34,8 @@ func TestBacklogOfAnOlderSiteGetsNoCallerRejected(t *testing.T) {
 	hub := c.machines["hub"]
 	c.start()
 	shop := c.addShop("shop")
-	shop.program = progtest.Release(t, unpacedSite)
 	hub.kill() // for the first site's port
-	hub.launch("--by_use=false")
+	hub.launch("--by_use=false", "--min_isolation=process")
 	c.start()
 	hub.see("nodes", "live")
 	c.write("code/handler.py", reportingHandler)

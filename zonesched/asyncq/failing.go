@@ -21,7 +21,7 @@ const (
 	// failingKey is in the bucket of records. All other keys have a dot.
 	failingKey = "failing"
 	// A version fails once failingStreak calls in a row have become letters above the quota. From farAbove times the
-	// quota, a success only cancels one failure.
+	// quota, a success only cancels one failure, of at most twice that many.
 	failingStreak = 10
 	farAbove      = 10
 	// failingTTL is how long a version counts as failing after its last failure.
@@ -64,7 +64,7 @@ func (q *Queue) noteFailure(ctx context.Context, version string, used float64) {
 		if used <= 1 {
 			return streak{}
 		}
-		return streak{failures: s.failures + 1, isFarAbove: used >= farAbove, last: time.Now()}
+		return streak{failures: min(s.failures+1, 2*failingStreak), isFarAbove: used >= farAbove, last: time.Now()}
 	})
 }
 

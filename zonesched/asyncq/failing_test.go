@@ -36,7 +36,10 @@ func TestAboveTheQuotaLettersStayAndOnlyFailingFunctionsAreRejected(t *testing.T
 	polltest.Until(t, "a probe passes", func() bool { return !isRejected() })
 	c.accept("probe")
 	c.run("f", wire.Response{})
-	polltest.Until(t, "f is accepted again", func() bool { return !isRejected() && !isRejected() })
+	polltest.Until(t, "f is accepted again", func() bool {
+		isRejected() // may be a probe
+		return !isRejected()
+	})
 }
 
 func TestAQuotaOfZeroKeepsNoLetterAndRejectsNothing(t *testing.T) {

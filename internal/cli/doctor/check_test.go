@@ -86,6 +86,10 @@ func TestFindings(t *testing.T) {
 			"WARNING  function t/f:1, t/g:4: was deployed without isolation", "SKIPPED  3 more versions without isolation",
 			"NOTE     function t/h:2: has --isolation process",
 		}, 1},
+		{"a version without isolation that the zone rejects", func(g []gatewayResponse) {
+			g[b].Report.UnisolatedOnRequest.Names = []string{"t/h:2"}
+			g[b].Report.Restrictions = &report.Restrictions{Forbidden: []report.Forbidden{{Version: "t/h:2", Zones: 2}}}
+		}, nil, []string{"WARNING  function t/h:2: has --isolation process"}, 1},
 		{"before an upgrade from 0.11.0", func(g []gatewayResponse) {
 			for i := range g {
 				g[i].Report.UnisolatedOnRequest.Names = []string{"t/h:2"}

@@ -32,11 +32,13 @@ func (c *checker) isolation(r *report.Report) {
 		c.add(severityWarning, "function "+name, "was deployed without isolation by an early release, so "+floorRule,
 			UnisolatedFix+lowerFloor)
 	}
-	severity := severityNote
-	if !r.Joined && slices.ContainsFunc(r.Nodes, hasOldDefaults) {
-		severity = severityWarning
-	}
+	willReject := !r.Joined && slices.ContainsFunc(r.Nodes, hasOldDefaults)
 	for _, name := range r.UnisolatedOnRequest.Names {
+		severity := severityNote
+		isVersion := func(f report.Forbidden) bool { return f.Version == name }
+		if willReject || r.Restrictions != nil && slices.ContainsFunc(r.Restrictions.Forbidden, isVersion) {
+			severity = severityWarning
+		}
 		c.add(severity, "function "+name, "has --isolation process, so "+floorRule,
 			"To isolate it, redeploy it with --isolation \"\"."+lowerFloor)
 	}

@@ -141,7 +141,7 @@ func (r *Report) AddUnisolated(versions []*api.Function) {
 	list := func(onRequest bool) VersionList {
 		return listVersions(versions, func(f *api.Function) bool {
 			unisolated, requested := f.Unisolated(f.Runtime)
-			return unisolated && requested == onRequest
+			return unisolated && requested == onRequest && api.ZoneAllowed(f.Sites, r.Zone)
 		})
 	}
 	r.Unisolated = list(false)

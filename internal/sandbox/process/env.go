@@ -108,10 +108,14 @@ func (b *box) defaultEnv(image []string) []string {
 	if b.prog.Root != "" {
 		env = append(env, "TZ=UTC")
 	}
-	if b.fn.Web != nil && b.fn.Handler == "" && (b.mounts != nil || b.rt.isolation.restricts(b.fn)) {
+	if b.fn.Web != nil && b.fn.Handler == "" && !b.unassigned() && (b.mounts != nil || b.rt.isolation.restricts(b.fn)) {
 		// The sandbox hides the node's php.ini, and PHP without any shows stack traces to visitors. PHP looks at
 		// -c first, and the function can replace the variable.
-		env = append(env, "PHPRC="+b.sandboxPath(filepath.Join(b.rt.runtimesDir(), "php.ini")))
+		ini := filepath.Join(b.root(), "php.ini")
+		if _, err := os.Lstat(ini); err != nil {
+			ini = filepath.Join(b.rt.runtimesDir(), "php.ini")
+		}
+		env = append(env, "PHPRC="+b.sandboxPath(ini))
 	}
 	if b.mounts == nil && b.rt.isolation.restricts(b.fn) { // Java ignores TMPDIR
 		env = append(env, "JAVA_TOOL_OPTIONS=-Djava.io.tmpdir="+b.tmp())
