@@ -12,7 +12,7 @@ type AuditRecord struct {
 	// UnixMs is by the clock of the coordinators' leader. With Revision, it orders and identifies the records.
 	UnixMs   int64  `msgpack:"t" json:"unix_ms"`
 	Revision uint64 `msgpack:"r" json:"revision"`
-	// Author names the request's credential. It is empty if the gateway is of release 0.5.0.
+	// Author names the request's credential. It can be empty in stored records.
 	Author string `msgpack:"a,omitempty" json:"author"`
 	// Verified: the change was signed with the hub key. Otherwise Author is only what its sender claims.
 	Verified bool `msgpack:"v,omitempty" json:"verified"`

@@ -18,13 +18,13 @@ type Controls struct {
 	// Restarts counts the restarts of the function. Sandboxes from before the last one get no more calls.
 	Restarts uint64 `msgpack:"rs,omitempty" json:"restarts,omitempty"`
 	// EagerForwarding lets an edge zone send calls to a faster zone from the function's first calls on. The coordinators
-	// set it for new functions. Those of releases up to 0.7.0 lack it, since they may need a device at their site.
+	// set it for new functions. Stored ones can lack it, since they may need a device at their site.
 	EagerForwarding bool `msgpack:"ef,omitempty" json:"eager_forwarding,omitempty"`
 	// FinishAbandoned lets a handler's call without an idempotency key run to its end after its caller has given up.
-	// Functions of releases up to 0.8.0 lack it, since they may rely on the stop.
+	// Stored functions can lack it, since they may rely on the stop.
 	FinishAbandoned bool `msgpack:"fa,omitempty" json:"finish_abandoned,omitempty"`
 	// ForwardFirstCalls extends EagerForwarding to a route's very first call at a site, if the route has worked in the
-	// faster zone for other sites. Functions of releases up to 0.8.0 lack it, since their first call always stays.
+	// faster zone for other sites. Stored functions can lack it, since their first call always stays.
 	ForwardFirstCalls bool `msgpack:"ffc,omitempty" json:"forward_first_calls,omitempty"`
 }
 

@@ -125,21 +125,16 @@ type Digest struct {
 	// Repeated marks a copy of the last one, which a relay makes while a metered link is up.
 	Repeated bool `msgpack:"rpt,omitempty" json:"-"`
 	// HomeZones is the leader's setting home_zones.
-	HomeZones bool `msgpack:"hz,omitempty" json:"home_zones,omitempty"`
-	// Health is nil up to 0.7.0.
-	Health *ZoneHealth `msgpack:"h,omitempty" json:"health,omitempty"`
+	HomeZones bool        `msgpack:"hz,omitempty" json:"home_zones,omitempty"`
+	Health    *ZoneHealth `msgpack:"h,omitempty" json:"health,omitempty"`
 	// Outages begins with the functions that have worked. Working are those of the announced failing functions that
-	// succeed in this zone. Both are empty up to 0.10.0.
+	// succeed in this zone.
 	Outages []Outage `msgpack:"out,omitempty" json:"outages,omitempty"`
 	Working []string `msgpack:"wk,omitempty" json:"-"`
-	// Release is that of the zone's leader. It is empty up to 0.6.0.
+	// Release is that of the zone's leader.
 	Release string `msgpack:"rel,omitempty" json:"release,omitempty"`
-	// Leader is the name of the scheduler that leads the zone. It is empty up to 0.8.0.
+	// Leader is the name of the scheduler that leads the zone.
 	Leader string `msgpack:"ldr,omitempty" json:"leader,omitempty"`
-	// PullsShares is always true. Without it, coordinators of 0.4.0 would announce the whole table of shares.
-	PullsShares bool `msgpack:"ps,omitempty" json:"-"`
-	// FallbackDecides is always false. It exists for programs that were written against 0.1.0.
-	FallbackDecides bool `msgpack:"fd,omitempty" json:"fallback_decides,omitempty"`
 }
 
 // LinkLoad is what a site receives from the hub and sends there: the bytes of messages, without their subjects.

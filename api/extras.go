@@ -77,7 +77,7 @@ type Extras struct {
 	Role        string            `msgpack:"ro,omitempty" json:"role,omitempty"`
 	Tags        map[string]string `msgpack:"tg,omitempty" json:"tags,omitempty"`
 	// RuntimeName is the owner's name for the runtime in the AWS Lambda API, like python3.12. ModifiedMs is the Unix time
-	// of the deployment; 0 if it had an idempotency key, or went to a gateway of 0.4.0 or older.
+	// of the deployment; 0 if it had an idempotency key, and in some stored versions.
 	RuntimeName string `msgpack:"rn,omitempty" json:"runtime_name,omitempty"`
 	ModifiedMs  int64  `msgpack:"mo,omitempty" json:"modified_ms,omitempty"`
 	// Kept are settings of the AWS Lambda API that have no effect here, by their names there. The values are JSON. Clients

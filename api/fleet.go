@@ -150,7 +150,7 @@ type Machine struct {
 	Name string `json:"name"`
 	// Zone is that of the reporting daemon. It is empty for a coordinator.
 	Zone string `json:"zone,omitempty"`
-	// Credentials are nil if it runs an older release, or not "rubato site".
+	// Credentials are nil if it does not run "rubato site".
 	Credentials *Credentials `json:"credentials,omitempty"`
 }
 

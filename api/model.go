@@ -63,7 +63,7 @@ type ModelServer struct {
 	Parallel int `msgpack:"p" json:"parallel"`
 	// MaxLoaded limits the loaded models, not counting those without memory; 0 is no limit.
 	MaxLoaded int `msgpack:"ml,omitempty" json:"max_loaded,omitempty"`
-	// Paths are the ModelPaths that it is expected to serve. Nodes of 0.4.0 do not send them: see Serves.
+	// Paths are the ModelPaths that it is expected to serve. See Serves.
 	Paths []string `msgpack:"pa,omitempty" json:"paths,omitempty"`
 	// Stamp is equal in two nodes only if they have attached the same server. It changes with calls, and is often empty.
 	Stamp string `msgpack:"st,omitempty" json:"stamp,omitempty"`

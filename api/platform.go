@@ -18,7 +18,7 @@ type Platform struct {
 	// Arch is as in Labels.
 	Arch string `json:"arch"`
 	// Interpreters has the version of each, as far as native code depends on it: "3.12" for python3, and "22" for
-	// nodejs. It is empty for nodes of 0.4.0.
+	// nodejs.
 	Interpreters map[string]string `json:"interpreters"`
 }
 

@@ -116,7 +116,7 @@ type ZoneVersion struct {
 	// Wanted is the version that the coordinators give the zone, and Version the one that it is known to have, or 0.
 	Wanted  uint64 `json:"wanted"`
 	Version uint64 `json:"version"`
-	// Runs has its last few versions. A zone of 0.7.0 has only the calls and errors at its own gateways in the last hour.
+	// Runs has its last few versions.
 	// It knows no version for some failures, which are under version 0.
 	Runs []Runs `json:"runs,omitempty"`
 }

@@ -34,7 +34,7 @@ func ZoneAllowed(allowed []string, zone string) bool {
 func (e *Extras) HasZonePattern() bool { return slices.ContainsFunc(e.Sites, IsZonePattern) }
 
 // UnmatchedPin is the pin of a function in a zone that its patterns do not match, since an empty one would allow all
-// zones. Schedulers of 0.7.0 quote it when they reject a call.
+// zones.
 const UnmatchedPin = "the-zones-of-a-pattern"
 
 // InZone returns the function as one zone runs it: a pattern becomes a pin to that zone, or to UnmatchedPin.

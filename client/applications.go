@@ -14,7 +14,7 @@ type RemoteRecords struct {
 	Missing []string `json:"missing,omitempty"`
 }
 
-// RemoteRecords lists those of an application. A gateway of 0.7.0 or earlier fails with api.ErrNotFound.
+// RemoteRecords lists those of an application.
 func (c *Client) RemoteRecords(ctx context.Context, app string) (RemoteRecords, error) {
 	return get[RemoteRecords](ctx, c, "/v1/applications/"+url.PathEscape(app)+"/remote-records")
 }

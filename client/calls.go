@@ -171,7 +171,7 @@ type Function struct {
 	// WithRollout is only for Deploy: the version then reaches only the first wave. See Client.StepRollout.
 	WithRollout *api.RolloutPlan `json:"-"`
 	// IfVersion is only for Deploy: it fails with api.ErrPrecondition unless this is the function's newest version. 0
-	// means that the function must not exist. Clusters with daemons of 0.5.0 may ignore it.
+	// means that the function must not exist.
 	IfVersion *uint64 `json:"-"`
 	// Arch, Accelerator and Tags are what the function needs from its node; see api.Labels.
 	Arch        string   `json:"arch,omitempty"`

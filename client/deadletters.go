@@ -37,7 +37,6 @@ func (c *Client) DeadLettersAt(zone string) DeadLetterStore {
 	if zone == "" {
 		return DeadLetterStore{c, "/v1/dead-letters"}
 	}
-	// The zone is in the path, since an older gateway would ignore a parameter, and delete its own letters.
 	return DeadLetterStore{c, "/v1/zones/" + url.PathEscape(zone) + "/dead-letters"}
 }
 

@@ -58,12 +58,7 @@ func (c *Client) searchLogs(ctx context.Context, q *LogQuery, window time.Durati
 			v.Set(name, strconv.FormatInt(ms, 10))
 		}
 	}
-	page, err := get[wire.LogPage](ctx, c, "/v1/logs?"+v.Encode())
-	var e *Error
-	if errors.As(err, &e) && e.Status == http.StatusNotFound && len(q.Functions) > 0 && q.Zone == "" {
-		return c.searchOldLogs(ctx, q, last)
-	}
-	return page, err
+	return get[wire.LogPage](ctx, c, "/v1/logs?"+v.Encode())
 }
 
 // Timing of FollowLogs.
@@ -153,7 +148,7 @@ func (f *follower) advance(page *wire.LogPage, began, ended time.Time) {
 	if first {
 		f.covered, f.gaps = began, map[string]time.Time{}
 	}
-	absent := slices.Concat(page.Missing, page.Outdated)
+	absent := page.Missing
 	for _, name := range absent {
 		f.gaps[name] = cmp.Or(f.gaps[name], f.covered)
 	}

@@ -10,7 +10,7 @@ import (
 // The table in the log has at most api.MaxShares rows. That is too few for links: the shares between an edge site and
 // the hub or a region, which grow with the fleet, and those between siblings, which grow with their square. So a link
 // needs no row. It is stored while rows are free, and otherwise only the leader has it, in memory. Zones pull both
-// kinds together and cannot tell them apart, so those of older releases grant for links too.
+// kinds together and cannot tell them apart.
 
 const (
 	// MaxLinks limits the links of a plan, since each causes about three grants per second. Links towards inputs are left

@@ -174,7 +174,7 @@ func IsAverages(b []byte) bool { return len(b) > 0 && b[0] == averagesFormat }
 
 // DecodeAverages decodes and checks averages from an untrusted source.
 func DecodeAverages(b []byte) (*Averages, error) {
-	r := newReader(b, averagesFormat, averagesFormat)
+	r := newReader(b, averagesFormat)
 	a := &Averages{zone: r.str(api.MaxNameLen), fns: unpack[sharedFn](r, maxExportFunctions)}
 	r.check(len(a.fns) > 0 && api.CheckName("zone", a.zone) == nil, "zone or number of functions")
 	for i := range a.fns {

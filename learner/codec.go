@@ -9,8 +9,9 @@ import (
 	"math"
 	"reflect"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // writer encodes a sequence of msgpack values. Arrays of numbers become one binary value, in little-endian order.
@@ -68,19 +69,18 @@ func (w *writer) pack(v any) {
 // reader decodes what writer wrote, from a source that may be hostile. It checks every length before it allocates
 // memory. After the first error, all reads return zero values.
 type reader struct {
-	version uint64
-	data    []byte
-	src     *bytes.Reader // of data
-	dec     *msgpack.Decoder
-	err     error
+	data []byte
+	src  *bytes.Reader // of data
+	dec  *msgpack.Decoder
+	err  error
 }
 
-// newReader starts to read data of the versions oldest to version.
-func newReader(b []byte, oldest, version uint64) *reader {
+// newReader starts to read data of a version.
+func newReader(b []byte, version uint64) *reader {
 	r := &reader{data: b, src: bytes.NewReader(b)}
 	r.dec = msgpack.NewDecoder(r.src)
-	if r.version = r.u64(); r.err == nil && (r.version < oldest || r.version > version) {
-		r.fail("version %d, want %d-%d", r.version, oldest, version)
+	if got := r.u64(); r.err == nil && got != version {
+		r.fail("version %d, want %d", got, version)
 	}
 	return r
 }

@@ -131,7 +131,7 @@ func EncodeScorecard(c Scorecard) ([]byte, error) {
 
 // DecodeScorecard decodes and checks a scorecard from an untrusted source.
 func DecodeScorecard(b []byte) (Scorecard, error) {
-	r := newReader(b, scorecardVersion-1, scorecardVersion)
+	r := newReader(b, scorecardVersion)
 	c := Scorecard{Zone: r.str(api.MaxNameLen), Seq: r.u64(), Samples: r.u64()}
 	for range r.count(maxPool) {
 		s := Score{Digest: r.str(digestLen), Error: uint8(r.count(255))}
@@ -142,9 +142,7 @@ func DecodeScorecard(b []byte) (Scorecard, error) {
 		r.check(len(c.Scores) == 0 || c.Scores[len(c.Scores)-1].Digest < s.Digest, "order of digests")
 		c.Scores = append(c.Scores, s)
 	}
-	if r.version >= 2 {
-		c.Sketch = readSketch(r)
-	}
+	c.Sketch = readSketch(r)
 	err := r.end()
 	if err == nil {
 		err = api.CheckName("zone", c.Zone)

@@ -44,8 +44,7 @@ type Update struct {
 	Averages string
 }
 
-// PoolEntry is one tree of the pool, or the averages of one zone. Since these are entries like trees, coordinators of
-// earlier releases keep, back up and delete them, and zones of earlier releases skip them.
+// PoolEntry is one tree of the pool, or the averages of one zone.
 type PoolEntry struct {
 	Digest string
 	Zone   string
@@ -407,7 +406,7 @@ func DecodeManifest(b []byte) (Manifest, error) {
 	if err := checkSize("decode manifest", b, MaxManifestBytes); err != nil {
 		return Manifest{}, err
 	}
-	r := newReader(b, manifestVersion-1, manifestVersion)
+	r := newReader(b, manifestVersion)
 	m := Manifest{Version: r.u64(), Parent: r.str(digestLen)}
 	r.check(m.Parent == "" || isDigest(m.Parent), "parent")
 	known := make(map[string]bool)
@@ -425,13 +424,11 @@ func DecodeManifest(b []byte) (Manifest, error) {
 		m.Entries = append(m.Entries, e)
 	}
 	m.Ballots = readBallots(r, len(m.Entries))
-	if r.version >= 2 {
-		if g := readGrid(r); g.epoch > 0 {
-			m.Grid = g
-		}
-		m.GridSince, m.Sketch = r.u64(), readSketch(r)
-		r.check(m.GridSince <= m.Version && m.Sketch.Epoch == m.grid().epoch, "epoch of the grid")
+	if g := readGrid(r); g.epoch > 0 {
+		m.Grid = g
 	}
+	m.GridSince, m.Sketch = r.u64(), readSketch(r)
+	r.check(m.GridSince <= m.Version && m.Sketch.Epoch == m.grid().epoch, "epoch of the grid")
 	if err := r.end(); err != nil {
 		return Manifest{}, fmt.Errorf("learner decode manifest: %w", err)
 	}

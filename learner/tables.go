@@ -10,8 +10,8 @@ import (
 const tablesVersion = 1
 
 // Tables encodes the statistics that a checkpoint of version 3 has no fields for: routes, words, key ranks, speeds of
-// hardware classes and shared averages. They are stored beside the checkpoint, so that schedulers of earlier releases
-// can still load that. At most MaxCheckpointBytes.
+// hardware classes and shared averages. They are stored beside the checkpoint, which has no place
+// for them. At most MaxCheckpointBytes.
 func (l *Learner) Tables() ([]byte, error) {
 	w := newWriter(tablesVersion)
 	l.writeTables(w)
@@ -38,7 +38,7 @@ func (l *Learner) RestoreTables(b []byte) error {
 	if err := checkSize("tables", b, MaxCheckpointBytes); err != nil {
 		return err
 	}
-	r, next := newReader(b, tablesVersion, tablesVersion), *l
+	r, next := newReader(b, tablesVersion), *l
 	next.readTables(r)
 	if err := r.end(); err != nil {
 		return fmt.Errorf("learner tables: %w", err)

@@ -9,8 +9,9 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/vmihailenco/msgpack/v5"
+
+	"github.com/rubato-faas/rubato/api"
 )
 
 // Limits of a tree from an untrusted source. Larger ones are rejected.
@@ -18,11 +19,9 @@ const (
 	MaxTreeNodes = 2047
 	// MaxTreeDepth limits the steps of one prediction.
 	MaxTreeDepth = 64
-	// MaxTreeBytes limits an encoded tree. The largest one is in format 1: it has 1,023 splits of 7 bytes,
-	// 1,024 leaves of 10 bytes, and a zone's name.
+	// MaxTreeBytes limits an encoded tree.
 	MaxTreeBytes  = 18 << 10
 	treeVersion   = 2
-	oldestTree    = 1
 	maxTreeSplits = (MaxTreeNodes - 1) / 2
 	maxMean       = 30 // |ln ms|; e^30 ms are 340 years
 )
@@ -37,14 +36,13 @@ var ErrSchema = fmt.Errorf("%w: tree of another schema", api.ErrInvalid)
 // It stays encoded (docs/internals/forest-format.md), in about nine bytes for each leaf, until a forest compiles it.
 // Its digest is that of the encoding.
 type Tree struct {
-	format uint64 // oldestTree to treeVersion
 	zone   string
 	born   uint64
 	digest string
 	raw    []byte
-	// The parts are slices of raw. For a tree of format 1, nodes and feats are made from marks.
+	// The parts are slices of raw.
 	nodes []byte // in preorder, one bit for each node, lowest bit first; 1: a split
-	feats []byte // features of the distinct splits, sorted by feature and threshold; in format 1 of every split
+	feats []byte // features of the distinct splits, sorted by feature and threshold
 	edges []byte // thresholds that belong to feats: float32, little-endian
 	// which has, for each split, its index into feats: 1 byte if there are at most 256 entries, otherwise 2 bytes.
 	which  []byte
@@ -52,10 +50,6 @@ type Tree struct {
 	means  []byte // uint16 for each leaf
 	spread []byte // one byte for each leaf: its variance on a logarithmic scale
 	counts []byte // one byte for each leaf: log2 of its samples
-	// Only in format 1, see compat.go:
-	marks      []byte // one byte for each node: its feature, or leafMark
-	right      []byte // uint16 for each split: its right child
-	leafValues []byte // two float32 for each leaf: mean and variance
 }
 
 // leafOut is the prediction of a leaf.
@@ -82,7 +76,7 @@ func (t *Tree) Info() TreeInfo {
 // newTree makes a tree for export from the result of a grower. Rounding changes a mean by at most 1/131,070 of the
 // range of all means, and a variance by at most a twelfth.
 func newTree(zone string, born uint64, g *Grid, shape []split, leaves []leafStat) (*Tree, error) {
-	t := &Tree{format: treeVersion, zone: zone, born: born, nodes: make([]byte, (len(shape)+7)/8)}
+	t := &Tree{zone: zone, born: born, nodes: make([]byte, (len(shape)+7)/8)}
 	t.addSplits(g, shape)
 	t.addLeaves(leaves)
 	b, err := t.encode()
@@ -176,7 +170,7 @@ func floatAt(b []byte, i int) float32 {
 func EncodeTree(t *Tree) []byte { return t.raw }
 
 func (t *Tree) encode() ([]byte, error) {
-	w := newWriter(t.format)
+	w := newWriter(treeVersion)
 	t.write(w)
 	return w.finish("encode tree", math.MaxInt)
 }
@@ -191,11 +185,8 @@ func (t *Tree) write(w *writer) {
 	}
 }
 
-// parts returns the remaining parts of t's format, in order.
+// parts returns the remaining parts of t, in order.
 func (t *Tree) parts() []*[]byte {
-	if t.format == 1 {
-		return []*[]byte{&t.marks, &t.edges, &t.right, &t.leafValues, &t.counts}
-	}
 	return []*[]byte{&t.nodes, &t.feats, &t.edges, &t.which, &t.scale, &t.means, &t.spread, &t.counts}
 }
 
@@ -208,23 +199,20 @@ func decodeTree(b []byte, width int) (*Tree, error) {
 	if err := checkSize("decode tree", b, MaxTreeBytes); err != nil {
 		return nil, err
 	}
-	if len(b) > 0 && (b[0] < oldestTree || b[0] > treeVersion) && b[0] < 0x80 { // a small number in msgpack
-		return nil, fmt.Errorf("learner decode tree: %w: format %d, this program reads %d-%d",
-			ErrSchema, b[0], oldestTree, treeVersion)
+	if len(b) > 0 && b[0] != treeVersion && b[0] < 0x80 { // a small number in msgpack
+		return nil, fmt.Errorf("learner decode tree: %w: format %d, this program reads %d",
+			ErrSchema, b[0], treeVersion)
 	}
-	r := newReader(b, oldestTree, treeVersion)
+	r := newReader(b, treeVersion)
 	if e := r.u64(); r.err == nil && e != uint64(SchemaEpoch) {
 		return nil, fmt.Errorf("learner decode tree: %w: feature schema %d, this program uses %d",
 			ErrSchema, e, SchemaEpoch)
 	}
-	t := &Tree{format: r.version, zone: r.str(api.MaxNameLen), born: r.u64(), raw: b}
+	t := &Tree{zone: r.str(api.MaxNameLen), born: r.u64(), raw: b}
 	for _, part := range t.parts() {
 		*part = r.view(MaxTreeBytes)
 	}
 	err := r.end()
-	if err == nil && t.format == 1 {
-		err = t.readMarks()
-	}
 	if err == nil {
 		err = t.check(width)
 	}
@@ -242,7 +230,7 @@ func decodeTree(b []byte, width int) (*Tree, error) {
 func canonical(t *Tree, b []byte) bool {
 	m := &matcher{left: b}
 	w := &writer{enc: msgpack.NewEncoder(m)}
-	w.u64(t.format)
+	w.u64(treeVersion)
 	t.write(w)
 	return w.err == nil && len(m.left) == 0
 }
@@ -280,9 +268,6 @@ func (t *Tree) check(width int) error {
 	}
 	if slices.Max(t.counts) > 31 {
 		return badTree("count out of range")
-	}
-	if t.format == 1 {
-		return t.checkPlain(splits)
 	}
 	return t.checkPacked(splits)
 }
@@ -355,9 +340,6 @@ func wholeTree(nodes []byte, n int) bool {
 
 // whichOf returns the index of the k-th split into feats and edges.
 func (t *Tree) whichOf(k int) int {
-	if t.format == 1 {
-		return k
-	}
 	if len(t.feats) > 256 {
 		return int(binary.LittleEndian.Uint16(t.which[2*k:]))
 	}
@@ -378,9 +360,6 @@ func (t *Tree) compile(g *Grid) ([]split, []leafOut) {
 }
 
 func (t *Tree) leafAt(i int) leafOut {
-	if t.format == 1 {
-		return leafOut{floatAt(t.leafValues, 2*i), floatAt(t.leafValues, 2*i+1)}
-	}
 	lo, step := float64(floatAt(t.scale, 0)), float64(floatAt(t.scale, 1))
 	q := binary.LittleEndian.Uint16(t.means[2*i:])
 	return leafOut{float32(lo + step*float64(q)), spreadOf[t.spread[i]]}

@@ -70,8 +70,8 @@ func (a *account) blocked() bool { return a != nil && a.Blocked() }
 
 func (a *account) allowsZone(zone string) bool { return a == nil || a.Limits.AllowsZone(zone) }
 
-// mayForward reports whether a call of the tenant may go to a zone. A leader of 0.5.0 would ignore the restrictions.
-func (a *account) mayForward(g *grantIn) bool { return a == nil || g.accounts && a.allowsZone(g.from) }
+// mayForward reports whether a call of the tenant may go to a zone.
+func (a *account) mayForward(g *grantIn) bool { return a.allowsZone(g.from) }
 
 // whyElsewhere is the error of a call that cannot get to any zone of its tenant.
 func (a *account) whyElsewhere(here string) string {

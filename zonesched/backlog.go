@@ -16,7 +16,7 @@ import (
 // Those reserve no node and claim no slot, but a job that has won a slot passes it on to one whose data is there.
 //
 // Jobs that are pinned to this zone come from others without a grant, so they are set aside too, and their senders take
-// turns. Grants tell a sender to keep further jobs on its disk. One of 0.10.0 ignores that, and is rejected at a limit.
+// turns. Grants tell a sender to keep further jobs on its disk. One that ignores that is rejected at a limit.
 
 const (
 	// At most maxAside jobs are set aside for their data, and maxAsideMs of work for each running call.

@@ -61,17 +61,11 @@ type Config struct {
 	RetryBudget float64 `koanf:"retry_budget" doc:"maximum retries as a share of all calls, 0-1"`
 	// HedgeBudget limits second attempts of slow calls of idempotent functions, as a share of all calls (see hedge.go).
 	HedgeBudget float64 `koanf:"hedge_budget" doc:"maximum hedged attempts as a share of all calls, 0-0.1"`
-	// Scout has no effect.
-	Scout float64 `koanf:"scout" doc:"no effect; accepted for compatibility (0-1)"`
 	// Candidates limits what is scored for one decision. A node can give two candidates: as it is now, and when a busy
 	// sandbox there is free again.
 	Candidates int `koanf:"candidates" doc:"maximum candidates scored per decision, 2-32"`
-	// SlowStart has no effect.
-	SlowStart time.Duration `koanf:"slow_start" doc:"no effect; accepted for compatibility (0-10m)"`
 	// KeepForest uses the forest even while averages predict better (see package breaker).
 	KeepForest bool `koanf:"keep_forest" doc:"use the random forest even while averages predict better"`
-	// KeepRule has no effect.
-	KeepRule bool `koanf:"keep_rule" doc:"no effect; accepted for compatibility"`
 	// GrantTTL is how long another zone may use a grant.
 	GrantTTL time.Duration `koanf:"grant_ttl" doc:"lifetime of a capacity grant to another zone"`
 	// ForwardRTT is the round trip to another zone that is assumed until one is measured.
@@ -104,24 +98,10 @@ func DefaultConfig() Config {
 		Seed: 1, Policy: "rubato", PolicyConfig: policy.DefaultConfig(), Mode: ModeOn, Canary: .05,
 		Fallback: "least-loaded", MaxWaiting: 4096, MaxBacklog: 2 * time.Minute, MaxWaitRuns: 10,
 		WhenLate: LateRun, MaxCalls: 65536, NodeTimeout: 3 * time.Second, DispatchGrace: 2 * time.Second,
-		MaxAttempts: 3, RetryBudget: .1, HedgeBudget: .02, Scout: .1, Candidates: 32,
-		SlowStart: 10 * time.Second, GrantTTL: time.Second, ForwardRTT: 10 * time.Millisecond, Records: 4096,
+		MaxAttempts: 3, RetryBudget: .1, HedgeBudget: .02, Candidates: 32,
+		GrantTTL: time.Second, ForwardRTT: 10 * time.Millisecond, Records: 4096,
 		ForwardForSpeed: true, ForwardByProofs: true, PrewarmAhead: true,
 	}
-}
-
-// Unused names the settings without any effect that were changed from their defaults.
-func (c *Config) Unused() (names []string) {
-	if c.Scout != DefaultConfig().Scout {
-		names = append(names, "scout")
-	}
-	if d := c.SlowStart; d != 0 && d != DefaultConfig().SlowStart {
-		names = append(names, "slow_start")
-	}
-	if c.KeepRule {
-		names = append(names, "keep_rule")
-	}
-	return names
 }
 
 // Validate reports all errors at once.
@@ -147,9 +127,7 @@ func (c Config) Validate() error {
 	v.Require(c.DispatchGrace > 0, "dispatch_grace %v: want more than 0", c.DispatchGrace)
 	v.Require(c.MaxAttempts >= 1 && c.MaxAttempts <= 10, "max_attempts %d: want 1-10", c.MaxAttempts)
 	v.Require(c.RetryBudget >= 0 && c.RetryBudget <= 1, "retry_budget %v: want 0-1", c.RetryBudget)
-	v.Require(c.Scout >= 0 && c.Scout <= 1, "scout %v: want 0-1", c.Scout)
 	v.Require(c.Candidates >= 2 && c.Candidates <= maxScored, "candidates %d: want 2-%d", c.Candidates, maxScored)
-	v.Require(c.SlowStart >= 0 && c.SlowStart <= 10*time.Minute, "slow_start %v: want 0-10m", c.SlowStart)
 	v.Require(c.GrantTTL > 0, "grant_ttl %v: want more than 0", c.GrantTTL)
 	v.Require(c.ForwardBudgetMB >= 0 && c.ForwardBudgetMB <= 1e9, "forward_budget_mb %d: want 0-1e9", c.ForwardBudgetMB)
 	v.Require(c.Records >= 1 && c.Records <= 1<<20, "records %d: want 1-1048576", c.Records)

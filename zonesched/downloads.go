@@ -62,7 +62,6 @@ func (d *distribution) ordered() int { return len(d.downloads) - d.short }
 
 // downloader is a node's part in distributing code.
 type downloader struct {
-	takesOrders bool
 	storeMbps   float64 // see wire.Heartbeat
 	downloads   []*download
 	pausedUntil time.Time
@@ -98,7 +97,7 @@ func (n *node) lacksCode(f *function, sb *sandboxes) int64 {
 
 // needsDownload reports whether n must complete a long download before it gets a dispatch of f. sb is n.sandbox(f.h).
 func (n *node) needsDownload(now time.Time, f *function, sb *sandboxes) bool {
-	if f.codeBytes() < wire.LargeBytes || sb != nil && sb.idle > 0 || !n.code.takesOrders {
+	if f.codeBytes() < wire.LargeBytes || sb != nil && sb.idle > 0 {
 		return false
 	}
 	if d := n.code.of(f.h); d != nil {
@@ -120,7 +119,7 @@ func (n *node) mayDownload(now time.Time, f *function) bool {
 
 // noteShortDownload counts the download that a dispatch of f to n is about to cause.
 func (n *node) noteShortDownload(now time.Time, f *function) {
-	if f.codeBytes() < wire.LargeBytes || !n.code.takesOrders || n.code.of(f.h) != nil {
+	if f.codeBytes() < wire.LargeBytes || n.code.of(f.h) != nil {
 		return
 	}
 	if bytes := n.lacksCode(f, n.sandbox(f.h)); bytes >= wire.LargeBytes {
@@ -205,7 +204,7 @@ func (z *Zone) downloadsReported(now time.Time, n *node, hb *wire.Heartbeat) {
 		z.fleet.storeMbps = hb.StoreMbps
 		z.fleet.healthyMbps = max(cmp.Or(z.fleet.healthyMbps, eta.AssumedMbps), hb.StoreMbps)
 	}
-	n.code.takesOrders, n.code.storeMbps, n.code.peer = hb.TakesDownloads, hb.StoreMbps, hb.Peer
+	n.code.storeMbps, n.code.peer = hb.StoreMbps, hb.Peer
 	reports := hb.Downloads[:min(len(hb.Downloads), wire.MaxDownloads)]
 	for _, d := range slices.Backward(n.code.downloads) {
 		i := slices.IndexFunc(reports, func(r wire.DownloadReport) bool { return r.ID == d.id })

@@ -40,7 +40,7 @@ const (
 	// EvFunctions: functions were deployed or deleted. Functions has the newest versions, and Published all published
 	// versions of the same functions. Deleted has ids of functions, and keys of versions that are not published any more.
 	// MaxRunning has the concurrency limits of those Functions that have one, by id, Restarts their restarts, and
-	// Marks the controls that new functions get. Eager is the older way to turn on api.Controls.EagerForwarding.
+	// Marks the controls that new functions get.
 	EvFunctions
 	// EvLead: this scheduler begins to lead, after EvDepose if it has led before. Epoch; Resumed if the zone may have had
 	// a leader before, which every elected leader must assume.
@@ -135,7 +135,6 @@ type Event struct {
 	Deleted     []string
 	MaxRunning  map[string]int
 	Restarts    map[string]uint64
-	Eager       map[string]bool
 	Marks       map[string]api.Controls
 	Secrets     []SecretState
 	Accounts    map[string]*api.Account // by tenant; nil for one that has none any more

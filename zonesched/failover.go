@@ -86,7 +86,7 @@ func (z *Zone) reported(now time.Time, n *node, hb *wire.Heartbeat, out []Action
 		before.Over = true
 		z.term.Inherit(now, e.ID, e.Key, before)
 	}
-	if len(hb.Ended) < hb.Unacked { // an older node does not name them
+	if len(hb.Ended) < hb.Unacked { // the list was cut
 		z.term.Miss()
 	}
 	if justStarted := hb.WantsHello && hb.Calls == 0; !justStarted { // such a node sends no horizon yet, and needs none

@@ -41,7 +41,7 @@ func (gr *grantor) prove(c *call, a *wire.Response) {
 	case failed(a.Code, a.HTTPStatus()):
 		book.Failed(c.proofID(), c.inv.Forwarded)
 	case !isClientError(a.HTTPStatus()) && !c.missedKey(): // only hits compare between zones
-		small := !a.Streams && resultBytes(a.Result, a.ResultRef, a.ResultBytes) <= maxProvenBytes
+		small := !a.Streams && resultBytes(a.Result, a.ResultBytes) <= maxProvenBytes
 		book.Succeeded(c.proofID(), a.Timing.RunMs, small)
 	}
 	if changes := book.Since(c.inv.ProofsFrom); changes != nil {

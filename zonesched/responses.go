@@ -59,14 +59,10 @@ func (s *responseSizes) add(inv *api.Invocation, bytes int64) {
 // maxResultBytes limits a reported size, so that sums of sizes cannot overflow.
 const maxResultBytes = 1 << 40
 
-// resultBytes returns the size of a result. Nodes of 0.5.0 do not report that of a stored one: it gets the least
-// possible.
-func resultBytes(inline []byte, ref string, reported int64) int64 {
-	switch {
-	case reported > 0:
+// resultBytes returns the size of a result. That of a stored one is reported.
+func resultBytes(inline []byte, reported int64) int64 {
+	if reported > 0 {
 		return min(reported, maxResultBytes)
-	case ref != "":
-		return api.InlineBytes + 1
 	}
 	return int64(len(inline))
 }

@@ -37,8 +37,8 @@ func (fl *fleet) barred(h *holding) bool {
 	return f != nil && !f.staged && (f.account.blocked() || !f.account.allowsZone(fl.cfg.Zone))
 }
 
-// purgeInterval is how often a node is told of deleted functions of which it has only files. Nodes of earlier releases
-// keep these files, and would otherwise get a message for each version after every report.
+// purgeInterval is how often a node is told of deleted functions of which it has only files. A node that
+// keeps these files would otherwise get a message for each version after every report.
 const purgeInterval = 10 * time.Second
 
 // outdated reports whether a version was replaced or deleted. An unknown version may be newer than this scheduler's

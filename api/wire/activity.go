@@ -16,7 +16,7 @@ type FunctionTally struct {
 	Tenant   string `msgpack:"t" json:"tenant"`
 	Function string `msgpack:"f" json:"function"`
 	Tally    Tally  `msgpack:"n" json:"tally"`
-	// Versions counts the part of Tally whose version is known, in order of version. Gateways of 0.5.0 send none.
+	// Versions counts the part of Tally whose version is known, in order of version.
 	Versions []VersionTally `msgpack:"v,omitempty" json:"versions,omitempty"`
 }
 

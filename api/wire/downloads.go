@@ -19,7 +19,6 @@ type Download struct {
 	// Source is the node to fetch from, or nil for the object store. If it fails, the leader chooses again.
 	Source *Peer `msgpack:"s,omitempty"`
 	// MinMbps, if set, makes the node give up once the rest of a file would take longer than all of it at this speed.
-	// Nodes of 0.7.0 ignore it.
 	MinMbps float64 `msgpack:"mn,omitempty"`
 }
 

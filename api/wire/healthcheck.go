@@ -84,11 +84,10 @@ func (c *HealthCheck) Limit() {
 var (
 	DivergedRemark = Remark{
 		Urgent: true, Problem: "may miss deployments and revocations, since the coordinators were restored",
-		Fix: `For joined sites, run "rubato restore --finish"; those of 0.7.0 and 0.8.0 then follow, but report this ` +
-			"until they restart. Restart all other schedulers.",
+		Fix: `For joined sites, run "rubato restore --finish". Restart all other schedulers.`,
 	}
 	StalledRemark = Remark{
 		Urgent: true, Problem: "has a link, but has applied no deployments or revocations for ten minutes",
-		Fix: "Check the log and the disk of its leader, and upgrade it if it runs an older release.",
+		Fix: "Check the log and the disk of its leader.",
 	}
 )

@@ -11,7 +11,7 @@ type LogsPull struct {
 	Last     int    `msgpack:"l"`
 	// ID asks for the output of one call.
 	ID string `msgpack:"i,omitempty"`
-	// Filter replaces the other fields. Nodes of 0.4.0 ignore it.
+	// Filter replaces the other fields.
 	Filter *LogFilter `msgpack:"q,omitempty"`
 }
 
@@ -46,7 +46,7 @@ type LogLine struct {
 
 	Function string `msgpack:"f,omitempty" json:"function,omitempty"` // its name, without the tenant
 	Zone     string `msgpack:"z,omitempty" json:"zone,omitempty"`
-	// Seq distinguishes entries outside of calls that begin in the same millisecond. Nodes of 0.4.0 send 0.
+	// Seq distinguishes entries outside of calls that begin in the same millisecond.
 	Seq uint64 `msgpack:"s,omitempty" json:"seq,omitempty"`
 	// CutBytes is how much of the output's beginning was dropped. Text has LogCutMark in its place.
 	CutBytes int64 `msgpack:"c,omitempty" json:"cut_bytes,omitempty"`
@@ -76,7 +76,7 @@ type Logs struct {
 	Lines []LogLine `msgpack:"l" json:"lines"`
 	// Truncated means that older entries match too, but are beyond the requested number or the size of a reply.
 	Truncated bool `msgpack:"t,omitempty" json:"truncated"`
-	// Filtered confirms that the node has applied LogsPull.Filter.
+	// Filtered is true if the pull had a filter. Only for 0.11.0, which otherwise drops the logs.
 	Filtered bool `msgpack:"f,omitempty" json:"-"`
 }
 
@@ -105,6 +105,6 @@ type LogPage struct {
 	Logs
 	// Missing names what did not reply: "ZONE", "ZONE/NODE", and "coordinator" if the other zones are not known.
 	Missing []string `json:"missing"`
-	// Outdated are the zones whose leader runs 0.4.0. Only their own gateways have their output.
+	// Outdated is always empty. Only for 0.11.0, whose API requires the field.
 	Outdated []string `json:"outdated"`
 }

@@ -11,7 +11,7 @@ const KindNested = "nested"
 
 // KindNestedAgain is the kind of a Query with a NestedRequest that has got neither probes nor a response. Arg is the
 // epoch of the leader that it was first sent to. The reply is the NestedResponse, or has only a Code if the leader has
-// none to give. Leaders of 0.8.0 reject the kind.
+// none to give.
 const KindNestedAgain = "nested-again"
 
 const (
@@ -33,7 +33,7 @@ type NestedRequest struct {
 	Function string `msgpack:"f"`
 	Version  uint64 `msgpack:"v"`
 	Depth    int    `msgpack:"d"`
-	// Parent is the ID of that call, if the node can tell. Nodes of 0.5.0 send none.
+	// Parent is the ID of that call, if the node can tell.
 	Parent string `msgpack:"p,omitempty"`
 
 	Method string         `msgpack:"m"`
@@ -43,7 +43,7 @@ type NestedRequest struct {
 }
 
 // NestedResponse is the gateway's response. Code and Message are set instead if there is none; they have the keys of
-// QueryReply, which a leader of 0.4.0 sends.
+// QueryReply.
 type NestedResponse struct {
 	Code    api.Code       `msgpack:"c"`
 	Message string         `msgpack:"m"`

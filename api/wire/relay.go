@@ -45,7 +45,7 @@ type ObjectRequest struct {
 	// Chunks is how many chunks to read at most, after the Cursor of the previous reply.
 	Chunks int    `msgpack:"n,omitempty"`
 	Cursor uint64 `msgpack:"cu,omitempty"`
-	// Length, unless 0, asks for only so many bytes of the chunks, from Offset on. Relays of 0.7.0 ignore both.
+	// Length, unless 0, asks for only so many bytes of the chunks, from Offset on.
 	Offset int `msgpack:"of,omitempty"`
 	Length int `msgpack:"ln,omitempty"`
 	// Data is a whole object to store.

@@ -1,6 +1,6 @@
 package wire
 
-// SandboxesPull asks a node for the sandboxes of all versions of a function. Nodes of 0.5.0 do not reply.
+// SandboxesPull asks a node for the sandboxes of all versions of a function.
 type SandboxesPull struct {
 	Function string `msgpack:"f"` // "tenant/name"
 }

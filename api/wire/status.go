@@ -18,7 +18,7 @@ func statusOf(decoded int, head *api.HTTPResponse, result []byte) int {
 	case decoded != 0:
 		return decoded
 	}
-	return httpstatus.OfResult(result) // the stored records and the daemons of 0.11.0 lack the number
+	return httpstatus.OfResult(result) // stored records lack the number, and so do daemons of 0.11.0
 }
 
 // ShedsLoad reports whether the function has responded with 503 and Retry-After, as a healthy server does under load.

@@ -27,7 +27,7 @@ recorded, and neither are the values of secrets and variables.
 An operator sees all records, or with --tenant those of one tenant. Other tokens see those of their tenant.
 
 AUTHOR is the request's credential. It is "unverified" if the change was not signed with the hub key, as at an
-edge site, and "unknown" if the gateway is of an older release.`,
+edge site, and "unknown" in records that name none.`,
 		Example: "  rubato audit\n  rubato audit --tenant acme --since 24h\n  rubato audit --last 0 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			from, err := parseLogTime("since", since, time.Now())
@@ -72,9 +72,6 @@ func readAudit(ctx context.Context, c *client.Client, q api.AuditQuery, last int
 }
 
 func showAudit(cmd *cobra.Command, output string, page *api.AuditPage) error {
-	if page.Off != "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", page.Off)
-	}
 	if page.Next != "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), "older records are not listed (--last 0 lists all)")
 	}

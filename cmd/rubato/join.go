@@ -60,7 +60,7 @@ func (o *initOptions) register(cmd *cobra.Command, hub *globals, site api.Site) 
 	err := hub.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 		sites, err := c.Sites(ctx)
 		before = sites[o.site].Tenants
-		return needsUpgradedHub(err)
+		return err
 	})
 	site.Tenants = before
 	if len(o.tenants) > 0 {

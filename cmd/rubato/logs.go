@@ -185,13 +185,6 @@ func logGaps(page *wire.LogPage) (notes []string) {
 			notes = append(notes, fmt.Sprintf("zone %s does not respond, so its output is missing", zone))
 		}
 	}
-	for _, name := range page.Outdated {
-		if name == "gateway" {
-			notes = append(notes, "the gateway runs an older release, which shows only completed calls of its own zone")
-		} else {
-			notes = append(notes, fmt.Sprintf("zone %s runs an older release: only its own gateway has its output", name))
-		}
-	}
 	return notes
 }
 

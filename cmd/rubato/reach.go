@@ -36,10 +36,8 @@ func awaitReach(ctx context.Context, cmd *cobra.Command, c *client.Client, revis
 
 // unreachedMeans says what follows from each state.
 var unreachedMeans = map[string]string{
-	admin.ReachPending: "it has not saved the change yet, and may lose it in a restart. Check its log and its disk",
-	admin.ReachSilent:  "it does not respond. If it still runs, the previous state applies there until it reconnects",
-	admin.ReachOlder: "it runs an older release, which accepts only the tokens of its file and ignores tenants' " +
-		"limits and suspensions. Upgrade it",
+	admin.ReachPending:  "it has not saved the change yet, and may lose it in a restart. Check its log and its disk",
+	admin.ReachSilent:   "it does not respond. If it still runs, the previous state applies there until it reconnects",
 	admin.ReachDiverged: "it may miss changes since the coordinators were restored: see rubato doctor",
 	admin.ReachOffline:  "it is offline. The previous state applies there until it reconnects",
 	admin.ReachForgotten: "it has been offline for more than a day. Unless it was removed, the previous state applies " +

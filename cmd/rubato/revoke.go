@@ -95,7 +95,7 @@ func (o *revokeOptions) run(plan lockoutPlanner) runFunc {
 		err = hub.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 			reports, err := c.Machines(ctx, cmd.Name() == "earlier")
 			if err != nil {
-				return needsUpgradedHub(err)
+				return err
 			}
 			l, err = plan(cluster, args, reports)
 			if err != nil {
@@ -120,14 +120,6 @@ func (o *revokeOptions) run(plan lockoutPlanner) runFunc {
 			return err
 		})
 	}
-}
-
-// needsUpgradedHub explains the error of a route that release 0.6.0 lacks.
-func needsUpgradedHub(err error) error {
-	if errors.Is(err, api.ErrNotFound) {
-		return fmt.Errorf("the gateway runs an older release: upgrade it and the hub's servers first (%w)", err)
-	}
-	return err
 }
 
 // storeRevocation sends as many requests as the keys need, and returns the highest revision.

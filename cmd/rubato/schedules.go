@@ -261,13 +261,6 @@ func printSchedule(w io.Writer, s *client.Schedule) error {
 		})
 	}
 	ticks := s.Recent
-	if ticks == nil { // a gateway of 0.4.0 has only these two
-		for _, r := range []*client.ScheduleRun{s.Running, s.Last} {
-			if r != nil {
-				ticks = append(ticks, *r)
-			}
-		}
-	}
 	if ticks == nil {
 		return nil
 	}

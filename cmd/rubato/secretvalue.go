@@ -3,18 +3,18 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 	"time"
-	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 )
@@ -41,18 +41,11 @@ func readSecret(cmd *cobra.Command, name, file string, raw bool) (value string, 
 
 // cleanSecret removes what editors and shells add to a text.
 func cleanSecret(b []byte) string {
-	text := string(b)
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if len(b) >= 2 && len(b)%2 == 0 && order.Uint16(b) == '\ufeff' {
-			units := make([]uint16, len(b)/2)
-			for i := range units {
-				units[i] = order.Uint16(b[2*i:])
-			}
-			text = string(utf16.Decode(units))
-		}
+	text := bom.Decode(b)
+	if bytes.ContainsRune(text, utf8.RuneError) { // what a decoder has replaced would be a wrong secret
+		text = bytes.TrimPrefix(b, []byte("\ufeff"))
 	}
-	text = strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")
-	return strings.TrimSuffix(text, "\n")
+	return strings.TrimSuffix(strings.ReplaceAll(string(text), "\r\n", "\n"), "\n")
 }
 
 const (

@@ -17,7 +17,6 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/globald"
 	"github.com/rubato-faas/rubato/internal/base/console"
 	"github.com/rubato-faas/rubato/internal/cli/setup"
-	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 func newSiteRenew(getenv func(string) string) *cobra.Command {
@@ -134,10 +133,7 @@ func (r *renewer) renew(machine string) error {
 	}
 	return r.hub.withClient(r.cmd, func(ctx context.Context, c *client.Client) error {
 		present, err := c.Certificates(ctx, zone.Name, machine)
-		if err != nil && strings.Contains(err.Error(), admin.ErrOldLeader.Error()) {
-			return fmt.Errorf(`it runs release %s: upgrade it, or use "rubato init renew" and "rubato site join"`,
-				zone.Digest.Release)
-		} else if err != nil {
+		if err != nil {
 			return err
 		}
 		renewed, err := r.cluster.Extend(machine, present)

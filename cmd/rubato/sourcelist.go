@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -270,7 +269,7 @@ func newSourceBrokers(g *globals) *cobra.Command {
 // printSourcesOf names the sources that call a function.
 func printSourcesOf(ctx context.Context, cmd *cobra.Command, c *client.Client, function string) {
 	all, err := c.Sources(ctx)
-	if err != nil && !errors.Is(err, api.ErrNotFound) { // a gateway of 0.5.0 has no such route
+	if err != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "sources are unavailable: %v\n", err)
 	}
 	var found []string

@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,20 +36,11 @@ func (g *globals) checkTenant(cmd *cobra.Command) error {
 			ctx, cancel = context.WithTimeout(ctx, identityTimeout)
 			defer cancel()
 		}
-		if err := c.Look(ctx, "identity", &id); !errors.Is(err, api.ErrNotFound) || readOnly {
-			return err
-		}
-		// Gateways up to 0.5.0 name the tenant only in its functions, which a call-only token cannot list.
-		if functions, _ := c.Functions(ctx); len(functions) > 0 {
-			id.Tenant = functions[0].Tenant
-		}
-		return nil
+		return c.Look(ctx, "identity", &id)
 	})
 	switch stderr := cmd.ErrOrStderr(); {
 	case err != nil && required:
 		return err
-	case id.Tenant == "" && required:
-		fmt.Fprintf(stderr, "warning: this gateway cannot confirm --tenant %s: the token determines the tenant\n", g.tenant)
 	case id.Tenant == "" || id.Tenant == g.tenant || id.Operator && readOnly:
 	case explicit && id.Operator:
 		return usage("--tenant %s: the token belongs to the tenant %s. To act as another one, use --as", g.tenant, id.Tenant)
@@ -76,10 +65,6 @@ func (g *globals) checkActing(cmd *cobra.Command) error {
 	}
 	g.tenant = g.as
 	return g.withClient(cmd, func(ctx context.Context, c *client.Client) error {
-		err := c.Look(ctx, "identity", &gw.Identity{})
-		if errors.Is(err, api.ErrNotFound) && strings.Contains(err.Error(), "no route") {
-			return errors.New("--as: this gateway's release cannot act as a tenant: upgrade it")
-		}
-		return err
+		return c.Look(ctx, "identity", &gw.Identity{})
 	})
 }

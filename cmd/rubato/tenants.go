@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"strconv"
@@ -11,21 +10,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
-// tenantsOfOlderGateways is the highest limit that gateways up to 0.10.0 accept.
-const tenantsOfOlderGateways = 10_000
-
-// lookAtTenants returns up to limit tenants, or with 0 all. An older gateway may omit some, and counts them in More.
+// lookAtTenants returns up to limit tenants, or with 0 all.
 func lookAtTenants(ctx context.Context, c *client.Client, limit int) (v admin.TenantsView, _ error) {
 	err := c.Look(ctx, view("tenants", "", "limit", strconv.Itoa(cmp.Or(limit, math.MaxInt32))), &v)
-	if errors.Is(err, api.ErrInvalid) {
-		err = c.Look(ctx, view("tenants", "", "limit", strconv.Itoa(tenantsOfOlderGateways)), &v)
-	}
 	return v, err
 }
 

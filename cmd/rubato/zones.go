@@ -113,7 +113,7 @@ func siteCells(z *coordinator.ZoneStatus, tenantsBySite map[string][]string) []a
 	if places.Of(&z.Digest).Confined() {
 		tenants = cmp.Or(strings.Join(tenantsBySite[z.Digest.Site], ","), "none")
 	}
-	return []any{tenants, cmp.Or(z.Digest.Release, "0.6.0"), console.Age(z.Age) + " ago"}
+	return []any{tenants, cmp.Or(z.Digest.Release, "-"), console.Age(z.Age) + " ago"}
 }
 
 // sendsTo returns where a zone may send calls, like "core 12.5 %, 3 sites for their inputs".

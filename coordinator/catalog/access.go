@@ -6,9 +6,6 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// AccessVersion is the oldest version of the log that has accounts, tokens and issuers.
-const AccessVersion = 6
-
 // HasTenant reports whether Tenants has a name.
 func (c *Catalog) HasTenant(name string) bool { return c.get(TenantEntry, name) != nil }
 
@@ -26,7 +23,7 @@ type AccessSum uint64
 
 // Add adds a resource, or with by = -1 removes it. Other kinds, and revision 0, do not count.
 func (s *AccessSum) Add(r *api.Resource, by int) {
-	if r.Kind.IsAccess() && !r.Kind.IsFleet() { // schedulers of 0.7.0 leave those out too
+	if r.Kind.IsAccess() && !r.Kind.IsFleet() { // all schedulers must get the same sum
 		*s += AccessSum(by) * AccessSum((api.Hash(r.Key())|1)*r.Rev)
 	}
 }

@@ -12,12 +12,6 @@ import (
 // A command with a Stamp leaves an audit record if it changes something. No Result depends on the records, so their
 // wording and their limits are not part of the log's format.
 
-// AuditVersion is the oldest version of the log that has stamps and audit records.
-const AuditVersion = 6
-
-// AuditOff is api.AuditPage.Off while a replica may not read AuditVersion.
-const AuditOff = "changes are not recorded until all coordinators are upgraded and running"
-
 // Limits of a record's text. Longer text is cut.
 const (
 	maxAuditName   = 256

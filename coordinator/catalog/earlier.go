@@ -12,8 +12,6 @@ import (
 // they count for no quota.
 
 const (
-	// EarlierVersion is the oldest version of the log that has FunctionVersions.Earlier.
-	EarlierVersion = 8
 	// KeepEarlier limits the earlier versions of a function.
 	KeepEarlier = 7
 	// maxEarlierBytes limits those of all functions. At the limit, a deployment drops its own function's oldest ones.

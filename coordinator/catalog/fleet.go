@@ -8,9 +8,6 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// FleetVersion is the oldest version of the log that has sites and revocations.
-const FleetVersion = 7
-
 // Fleet returns the sites and revocations, sorted by key. Do not modify their values.
 func (c *Catalog) Fleet() []api.Resource {
 	all := make([]api.Resource, 0, len(c.fleet))

@@ -10,8 +10,6 @@ import "github.com/rubato-faas/rubato/api"
 // as they did when they were written.
 
 const (
-	// RaisedVersion is the oldest version of the log that has RaiseLimits, and a Target for PutFunction.
-	RaisedVersion = 10
 	// raiseFactor is by how much RaiseLimits multiplies MaxVersions, MaxFunctions and MaxCatalogBytes.
 	raiseFactor = 10
 )

@@ -5,11 +5,9 @@ import "github.com/rubato-faas/rubato/api"
 // A catalog that was restored from a backup counts its revisions from the start. Joined sites have seen higher ones, so
 // they keep their copies, which may have more than the backup. FinishRestore ends that: from then on, a revision is the
 // command's index plus an offset, which is a time and thus above that of any earlier restore. The offset is also part
-// of each SiteView, so sites of all releases start over.
+// of each SiteView, so all sites start over.
 
 const (
-	// restoredVersion is the oldest version of the log that has FinishRestore.
-	restoredVersion = 9
 	// maxOffset keeps revisions and version numbers exact in JSON.
 	maxOffset = 1 << 50
 )

@@ -6,9 +6,6 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// SourceVersion is the oldest version of the log that has sources.
-const SourceVersion = 6
-
 func sourceBytes(s *api.EventSource) int {
 	n := 512 + len(s.Function)
 	for _, topic := range s.Topics {

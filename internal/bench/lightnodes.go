@@ -199,7 +199,7 @@ func on[T any](f func(*T)) func(*messaging.Msg) {
 func (n *lightNode) fill(objects int, warm []*api.Function) {
 	earlier := api.Epoch{Revision: 1}
 	if objects+len(warm) > 0 {
-		n.step(&nodeagent.Event{Kind: nodeagent.EvHello, Epoch: earlier, Sums: true})
+		n.step(&nodeagent.Event{Kind: nodeagent.EvHello, Epoch: earlier})
 	}
 	calls := 0
 	run := func(f *api.Function, prewarm bool, inputs []api.Object) {

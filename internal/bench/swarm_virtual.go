@@ -257,7 +257,7 @@ func (s *virtualSwarm) deliver() {
 func (s *virtualSwarm) hello(to *lightNode) {
 	for _, n := range s.nodes {
 		if to == nil || n == to {
-			n.step(&nodeagent.Event{Kind: nodeagent.EvHello, Epoch: virtualEpoch, Sums: true, Partial: true})
+			n.step(&nodeagent.Event{Kind: nodeagent.EvHello, Epoch: virtualEpoch})
 		}
 	}
 }

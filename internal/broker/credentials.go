@@ -10,6 +10,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // maxCredentialBytes limits a password file, a credentials file and a secret. It is MQTT's limit for a password.
@@ -71,7 +73,7 @@ func readPassword(name string) (string, error) {
 
 // singleLine removes what editors and shells add to a line: a byte order mark, and line breaks at the end.
 func singleLine(text string) (string, error) {
-	text = strings.TrimRight(strings.TrimPrefix(text, "\ufeff"), "\r\n")
+	text = strings.TrimRight(string(bom.Decode([]byte(text))), "\r\n")
 	switch {
 	case text == "":
 		return "", errors.New("is empty")

@@ -39,7 +39,7 @@ func (m metrics) fleetZone(z *coordinator.ZoneStatus) {
 		z.Silence.Seconds())
 	m.with("site", z.Place()).with("release", z.Digest.Release).gauge("rubato_fleet_info", "Its place and release.", 1)
 	h := z.Digest.Health
-	if h == nil { // a zero would claim that a zone of 0.7.0 is healthy
+	if h == nil { // a zero would claim that the zone is healthy
 		return
 	}
 	m.counter("rubato_fleet_calls_total", "Calls that it has run, or has failed to run.", h.Calls)

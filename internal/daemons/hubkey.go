@@ -23,7 +23,7 @@ func (z *Zone) accessReport(ctx context.Context) *report.Access {
 	if err != nil {
 		r.HubKeyError = err.Error()
 	}
-	if !r.Used && len(z.Daemon.Catalog.Resources(api.KindSite, "")) == 0 { // older sites tell only here of a restore
+	if !r.Used && len(z.Daemon.Catalog.Resources(api.KindSite, "")) == 0 { // a site can diverge too
 		return r
 	}
 	r.RiskyRules = map[string][]string{}
@@ -34,7 +34,7 @@ func (z *Zone) accessReport(ctx context.Context) *report.Access {
 	}
 	reach, _ := z.Daemon.Admin.Reach(ctx, 0) // the report has the coordinators' error already
 	r.Schedulers = slices.Concat(reach.Holding, slices.DeleteFunc(reach.Unreached, func(s admin.SchedulerReach) bool {
-		return s.State != admin.ReachOlder && s.State != admin.ReachDiverged
+		return s.State != admin.ReachDiverged
 	}))
 	return r
 }

@@ -88,7 +88,6 @@ func (z *Zone) collect(m metrics) {
 	m.schedules(z.Daemon.Ticker.Stats())
 	m.gauge("rubato_zone_secrets_without_key", "Stored secrets whose key this scheduler lacks.",
 		float64(z.secretsReport().WithoutKey()))
-	m.retired()
 }
 
 // maxFailingNodes limits the series of rubato_zone_node_failing_functions.

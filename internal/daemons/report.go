@@ -20,7 +20,6 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/nearest"
 	"github.com/rubato-faas/rubato/internal/daemons/health"
 	"github.com/rubato-faas/rubato/internal/daemons/report"
-	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/asyncq"
 )
 
@@ -164,9 +163,6 @@ func (z *Zone) querySources(ctx context.Context, r *report.Report) error {
 		return nil
 	}
 	statuses, err := z.Daemon.Admin.Sources(ctx, r.Zone, "")
-	if r.Sources.OldLeader = errors.Is(err, admin.ErrOldLeader); r.Sources.OldLeader {
-		return nil
-	}
 	r.Sources.AddProblems(statuses)
 	return err
 }
@@ -227,8 +223,7 @@ func (z *Zone) queryNodes(ctx context.Context, r *report.Report, versions func()
 	nodes, err := z.Daemon.Nodes(ctx)
 	for _, n := range nodes {
 		r.Nodes = append(r.Nodes, report.Node{
-			Overbooks: n.ByUse && !n.LimitAccelerator,
-			Name:      n.Name, State: n.State, SeenMs: n.SeenMsAgo, Live: n.Live, Slower: n.Slower, SlowMs: n.SlowForMs,
+			Name: n.Name, State: n.State, SeenMs: n.SeenMsAgo, Live: n.Live, Slower: n.Slower, SlowMs: n.SlowForMs,
 			HealthCheck: n.HealthCheck, Server: n.Server, Accelerator: n.Labels.Accelerator, Restrictions: n.Restrictions,
 			GVisor: n.GVisor, Failing: n.Failing,
 		})

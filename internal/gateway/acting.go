@@ -12,7 +12,7 @@ import (
 )
 
 // An operator acts as a tenant by sending the tenant's requests to /v1/tenants/TENANT/as/ in place of /v1/. A header
-// would be simpler, but older gateways would ignore it, and change the operator's own functions.
+// would be simpler, but if a proxy dropped it, the request would change the operator's own functions.
 
 var actingRE = regexp.MustCompile(`^/v1/tenants/([^/%]+)/as/`)
 

@@ -40,7 +40,7 @@ type Ledger struct {
 	Site    string    `json:"site"`
 	SinceMs int64     `json:"since_ms"`
 	UntilMs int64     `json:"until_ms"`
-	// Unmetered counts the executions on nodes of 0.5.0, which report no usage.
+	// Unmetered is only in stored ledgers. It counts executions on nodes that reported no usage.
 	Unmetered int64 `json:"unmetered,omitempty"`
 	Samples   int64 `json:"samples,omitempty"`
 	// Batches has the number of the last batch of each Report.Source.
@@ -126,12 +126,6 @@ func (b *Book) Receive(now time.Time, r *Report) error {
 // Receipt returns the receipt for a source.
 func (b *Book) Receipt(source string) Receipt {
 	return Receipt{b.ledger.ID, b.ledger.Batches[source], b.stored[source]}
-}
-
-// AddUnmetered adds to Ledger.Unmetered.
-func (b *Book) AddUnmetered(n int64) {
-	b.ledger.Unmetered += n
-	b.dirty = b.dirty || n > 0
 }
 
 // AddWarm counts the memory of warm sandboxes for a time. These alone cause a write only every maxSaveInterval.

@@ -294,7 +294,7 @@ var Instructions = []*Setting{
 	},
 	{
 		Key: "legacy-bundle", Option: "LegacyBundle",
-		Help: "build TypeScript as 0.6.0 did: bundle servers too, and let classes get other names (default: as the " +
+		Help: "bundle TypeScript servers too, and let classes get other names (default: as the " +
 			"previous version; off for a new function)",
 	},
 	{

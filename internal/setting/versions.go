@@ -14,17 +14,6 @@ func Newest() (version int) {
 	return version
 }
 
-// LogVersion returns the oldest version of the log that has all settings of f.
-func LogVersion(f *api.Function) int {
-	version := 1
-	for _, s := range Versioned {
-		if s.Log > version && s.in(f) {
-			version = s.Log
-		}
-	}
-	return version
-}
-
 // Newer returns a version with only those settings of f that are newer than a version of the log.
 func Newer(f *api.Function, known int) (newer api.Function) {
 	for _, s := range Versioned {
@@ -42,14 +31,4 @@ func DropUnfit(f, kept *api.Function) {
 			s.Clear(f, nil)
 		}
 	}
-}
-
-// Removed returns the JSON names of the settings from this version of the log on that previous has, and f lacks.
-func Removed(previous, f *api.Function, from int) (names []string) {
-	for _, s := range Versioned {
-		if s.Log >= from && s.in(previous) && !s.in(f) {
-			names = append(names, s.JSON)
-		}
-	}
-	return names
 }

@@ -14,8 +14,7 @@ import (
 // An idle link carries digests, grants and announcements several times a second, and nearly all say what the previous
 // one said. On a metered link, the relays leave those out:
 //
-//  1. The site's relay asks for that with Frame.Metered, and the hub's relay confirms it with its list of peers. So a
-//     site under a hub of 0.7.0 leaves out nothing.
+//  1. The site's relay asks for that with Frame.Metered, and the hub's relay confirms it with its list of peers.
 //  2. The sending relay passes one such report in quietInterval, and a changed one after changeInterval.
 //  3. The receiving relay repeats the last digest and the last grants for its daemons, marked as Repeated. It does so
 //     only while the link is up, which the pings of NATS prove each second. So an outage shows as soon as on any link.

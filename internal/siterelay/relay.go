@@ -76,14 +76,14 @@ func (r *Relay) onError(_ *nats.Conn, _ *nats.Subscription, err error) {
 	r.warnings.Do(func() { r.log.Warn("the relay of joined sites has lost messages", "err", err) })
 }
 
-// onDigest learns the peers. A leader of 0.6.0 is none: it does not check whose call a site cancels or resumes.
+// onDigest learns the peers.
 func (r *Relay) onDigest(m *nats.Msg) {
 	var d api.Digest
 	if wire.Decode(m.Data, &d) != nil || d.Validate() != nil {
 		return
 	}
 	site := ""
-	if place := places.Of(&d); d.Release != "" && place.Trusted() {
+	if place := places.Of(&d); place.Trusted() {
 		site = place.Name()
 	}
 	if old := *r.peers.Load(); old[d.Zone] != site && len(old) < api.MaxZones {

@@ -24,9 +24,5 @@ func (c *Client) Audit(ctx context.Context, q catalog.AuditRequest) (api.AuditPa
 	if err != nil {
 		return api.AuditPage{}, err
 	}
-	page, err := queryCoordinator[api.AuditPage](ctx, c, "audit", string(arg))
-	if err == nil && page.Records == nil { // a leader of 0.5.0 replies with its status
-		page = api.AuditPage{Records: []api.AuditRecord{}, Off: catalog.AuditOff}
-	}
-	return page, err
+	return queryCoordinator[api.AuditPage](ctx, c, "audit", string(arg))
 }

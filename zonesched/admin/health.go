@@ -2,13 +2,11 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/zoneview"
 	"github.com/rubato-faas/rubato/internal/base/fanout"
-	"github.com/rubato-faas/rubato/zonesched/activity"
 	"github.com/rubato-faas/rubato/zonesched/internal/query"
 )
 
@@ -46,9 +44,6 @@ func (c *Client) FunctionZones(
 	fanout.Ask(ctx, online, Timeout, func(ctx context.Context, zone string) (any, error) {
 		z := byName[zone]
 		reply, err := ask(ctx, c, zone, QueryRuns, tenant+"/"+name)
-		if errors.Is(err, ErrOldLeader) {
-			reply, err = c.runsOfOldZone(ctx, z, tenant, name, all.Revision)
-		}
 		if err == nil {
 			z.Version = reply.Version
 			z.Runs = reply.Runs[max(len(reply.Runs)-maxRuns, 0):]
@@ -56,29 +51,4 @@ func (c *Client) FunctionZones(
 		return nil, err
 	})
 	return all, nil
-}
-
-// runsOfOldZone replaces QueryRuns for a joined site of 0.7.0. It may still be copying the code of the version.
-func (c *Client) runsOfOldZone(
-	ctx context.Context, z *api.ZoneVersion, tenant, name string, revision uint64,
-) (reply api.ZoneVersion, _ error) {
-	scope := activity.Scope{Tenant: tenant, Function: tenant + "/" + name, Minutes: activity.MaxMinutes}
-	tallies, err := ask(ctx, c, z.Zone, QueryActivity, scope)
-	if err != nil {
-		return reply, err
-	}
-	for _, f := range tallies.Functions {
-		unversioned := api.Runs{Calls: f.Tally.Calls, Errors: f.Tally.Failed}
-		for _, v := range f.Versions {
-			reply.Runs = append(reply.Runs, api.Runs{Version: v.Version, Calls: v.Calls, Errors: v.Errors})
-			unversioned.Calls -= min(v.Calls, unversioned.Calls)
-			unversioned.Errors -= min(v.Errors, unversioned.Errors)
-		}
-		unversioned.Calls = min(unversioned.Calls, unversioned.Errors) // throttled calls prove nothing
-		reply.Runs = append(reply.Runs, unversioned)
-	}
-	if _, err := ask(ctx, c, z.Zone, QueryRevision, revision); err == nil {
-		reply.Version = z.Wanted
-	}
-	return reply, nil
 }

@@ -73,7 +73,7 @@ func (c *Client) PassRenewal(ctx context.Context, r Renewal) (api.Certificates, 
 	var reply wire.QueryReply
 	subject := wire.SubjectNode(c.zone, r.Machine, QueryCertificates.Name)
 	if err := c.deps.Conn.Request(ctx, subject, &wire.Query{Arg: string(arg)}, &reply); err != nil {
-		return nil, fmt.Errorf("%w: machine %s of zone %s is down, runs an older release, or is not at a joined site",
+		return nil, fmt.Errorf("%w: machine %s of zone %s is down, or is not at a joined site",
 			api.ErrNotFound, r.Machine, c.zone)
 	}
 	return decode[api.Certificates](&reply)

@@ -103,13 +103,12 @@ type ZoneView struct {
 	Leaders  []Term              `json:"leaders"` // the current one is the last
 	Guard    breaker.WaitingView `json:"guard"`
 	Trust    breaker.ForestView  `json:"trust"`
-	Resort   json.RawMessage     `json:"resort"` // see RetiredResort
+	Resort   json.RawMessage     `json:"resort"` // always RetiredResort
 	Load     zoneview.Load       `json:"load"`
 	Used     zoneview.Usage      `json:"used"`
 	Shares   []api.Share         `json:"shares"`
 	Counters struct {
 		zoneview.Counters
-		retiredCounters
 	} `json:"counters"`
 	// Drained: see api.Digest.
 	Drained bool `json:"drained,omitempty"`
@@ -120,3 +119,6 @@ type ZoneView struct {
 	// Settings are the scheduler's current settings, by their names below zone.scheduler in the configuration.
 	Settings map[string]any `json:"settings"`
 }
+
+// RetiredResort is the value of ZoneView.Resort. Only for 0.11.0, whose API requires the field.
+const RetiredResort = `{"fallback":false,"by_rule":0,"by_fallback":0,"loss":0,"doubt":-1,"share":1}`

@@ -51,7 +51,7 @@ type Config struct {
 	// MaxRunning limits the calls that the leader handles at once. A tenant may have fair.Times times what is free.
 	// Calls that wait in the queue do not count. With AutoRunning, the limit follows the zone's slots.
 	MaxRunning int `koanf:"max_running" auto:"true" doc:"maximum concurrent calls, or auto for half of the zone's slots"`
-	// AckWait is async.Config.ReportTimeout. Leaders of 0.4.0 use it as the acknowledgement timeout of their consumers.
+	// AckWait is async.Config.ReportTimeout.
 	AckWait time.Duration `koanf:"ack_wait" doc:"maximum wait for nodes' reports before a new leader starts older calls"`
 	// DeadLetters limits what failed calls leave in the site's object bucket.
 	DeadLetters deadletter.Config `koanf:"dead_letters"`
@@ -210,7 +210,7 @@ func records(ctx context.Context, js jetstream.JetStream, cfg *Config) (jetstrea
 
 func subjects(zone string) string { return "rb.q." + zone + ".*.*.*" }
 
-// subject has a hash of the tenant, since leaders of 0.4.0 and earlier have a consumer for each of its 16 values.
+// subject has a hash of the tenant, which nothing reads, since the subjects of stored streams have six tokens.
 func (q *Queue) subject(tenant, id string) string {
 	h := fnv.New32a()
 	h.Write([]byte(tenant))

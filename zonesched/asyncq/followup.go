@@ -42,7 +42,7 @@ type Counters struct {
 }
 
 const (
-	// depthHeader repeats api.Invocation.Depth in the stream's messages: leaders of 0.4.0 know only the header.
+	// depthHeader repeats api.Invocation.Depth in the stream's messages. Stored calls and 0.11.0 need it.
 	depthHeader = "Rubato-Depth"
 	// sweepInterval is how often a leader deletes expired dead letters. It first does so after firstSweep.
 	sweepInterval = time.Hour

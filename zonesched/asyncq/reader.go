@@ -23,7 +23,7 @@ import (
 // deliveries, and the server rewrites and scans all of those whenever one changes.
 
 const (
-	// pollInterval is how soon a leader finds a call without a notification. Gateways of 0.4.0 send none.
+	// pollInterval is how soon a leader finds a call whose notification was lost.
 	// idlePollInterval replaces it while the stream is empty.
 	pollInterval, idlePollInterval = 250 * time.Millisecond, time.Second
 	// A batch covers up to batchSpan sequences, which batchReaders read concurrently.

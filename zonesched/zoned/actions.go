@@ -91,7 +91,7 @@ func (s *scheduler) sendHello(node string) {
 	}
 	s.sendDenyList(subject("deny"))
 	s.sender.Send(subject("hello"), &wire.Hello{
-		Epoch: s.core.Epoch(), Leader: s.cfg.Name, ByUse: true, Sums: true, Models: true, Hints: true, Partial: true,
+		Epoch: s.core.Epoch(), Leader: s.cfg.Name, Sums: true, Hints: true, Partial: true,
 		Horizon: true,
 	})
 }

@@ -44,8 +44,6 @@ type Config struct {
 	CatalogInterval time.Duration `koanf:"catalog_every" doc:"interval for polling the catalog"`
 	// DrainTimeout limits the wait for running calls when the scheduler stops.
 	DrainTimeout time.Duration `koanf:"drain_timeout" doc:"time to wait for running calls at shutdown"`
-	// HandOver has no effect.
-	HandOver time.Duration `koanf:"hand_over" doc:"no effect; accepted for compatibility (0-1m)"`
 	// AsyncGiveUp is the minimum time for which an asynchronous call is retried if its nodes return no result. After
 	// that it fails as unavailable.
 	AsyncGiveUp time.Duration `koanf:"async_give_up" doc:"minimum time to retry an asynchronous call without a result"`
@@ -68,8 +66,8 @@ func DefaultConfig() Config {
 		Tier: "core", Region: api.DefaultRegion, Sched: zonesched.DefaultConfig(), SampleFlush: 50 * time.Millisecond,
 		OfferInterval: 30 * time.Second, PredictorSeed: learner.DefaultConfig().Seed,
 		DigestInterval: time.Second, CatalogInterval: 5 * time.Second,
-		DrainTimeout: api.DefaultDrainTimeout, HandOver: 10 * time.Second,
-		AsyncGiveUp: 15 * time.Minute, AskAfter: 2 * time.Second, LeaderTimeout: time.Second, ModelTenant: "default",
+		DrainTimeout: api.DefaultDrainTimeout,
+		AsyncGiveUp:  15 * time.Minute, AskAfter: 2 * time.Second, LeaderTimeout: time.Second, ModelTenant: "default",
 	}
 }
 
@@ -90,7 +88,6 @@ func (c Config) Validate() error {
 	atLeast("async_give_up", c.AsyncGiveUp, time.Millisecond)
 	atLeast("ask_after", c.AskAfter, time.Millisecond)
 	atLeast("leader_timeout", c.LeaderTimeout, 200*time.Millisecond)
-	v.Require(c.HandOver >= 0 && c.HandOver <= time.Minute, "hand_over %v: want 0-1m", c.HandOver)
 	v.Require(c.DrainTimeout >= 0, "drain_timeout %v: want at least 0", c.DrainTimeout)
 	return v.Err()
 }

@@ -75,7 +75,7 @@ func (p *purger) purgeNodes(ctx context.Context, n *nodePurge) (done bool, err e
 			defer mu.Unlock()
 			n.done[node] = err == nil && r.Code == api.CodeOK
 			if done = done && n.done[node]; err != nil {
-				return fmt.Errorf("node %s does not reply (one of release 0.5.0 must be upgraded): %w", node, err)
+				return fmt.Errorf("node %s does not reply: %w", node, err)
 			}
 			return nil
 		})

@@ -2,12 +2,9 @@ package zoned
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -113,7 +110,9 @@ func (r *roster) await(ctx context.Context, revision uint64) (states []admin.Sch
 	ctx, cancel := context.WithTimeout(ctx, admin.ReachWait)
 	defer cancel()
 	candidates := r.candidates(ctx)
-	undecided := func(s admin.SchedulerReach) bool { return s.State == admin.ReachPending || s.State == admin.ReachOlder }
+	undecided := func(s admin.SchedulerReach) bool { // a candidate may only just have started
+		return s.State == admin.ReachPending || s.State == admin.ReachSilent && slices.Contains(candidates, s.Scheduler)
+	}
 	if states = r.states(time.Now(), candidates, revision); !slices.ContainsFunc(states, undecided) {
 		return states, nil
 	}
@@ -139,8 +138,8 @@ func (r *roster) candidates(ctx context.Context) []string {
 	return names
 }
 
-// states returns the state of each scheduler, in order of name. A candidate for leader that sends no reports runs an
-// older release.
+// states returns the state of each scheduler, in order of name. A candidate for leader that sends no reports is
+// silent.
 func (r *roster) states(now time.Time, candidates []string, revision uint64) (out []admin.SchedulerReach) {
 	r.mu.Lock()
 	maps.DeleteFunc(r.others, func(_ string, s savedAt) bool { return now.Sub(s.at) > rosterExpiry })
@@ -152,11 +151,9 @@ func (r *roster) states(now time.Time, candidates []string, revision uint64) (ou
 		s, known := all[name]
 		state, silent := admin.ReachPending, !known || now.Sub(s.at) > rosterSilence
 		switch {
-		case silent && slices.Contains(candidates, name):
-			state = admin.ReachOlder
 		case s.Diverged:
 			state = admin.ReachDiverged
-		case s.Revision >= revision:
+		case known && s.Revision >= revision:
 			state = admin.ReachSaved
 		case silent:
 			state = admin.ReachSilent
@@ -167,39 +164,4 @@ func (r *roster) states(now time.Time, candidates []string, revision uint64) (ou
 		})
 	}
 	return out
-}
-
-// upgradedFor is how long it is assumed that no older scheduler has connected, so that many changes need one check.
-const upgradedFor = 5 * time.Second
-
-// restrictionGuard is catalogcache.Deps.MayRestrict.
-type restrictionGuard struct {
-	key     *HubKey
-	admin   *admin.Client
-	checked atomic.Pointer[time.Time] // when all connected schedulers were last found to know accounts
-}
-
-func (g *restrictionGuard) check(ctx context.Context) error {
-	if _, err := g.key.get(); err != nil { // an upgrade would not help
-		return err
-	}
-	if t := g.checked.Load(); t != nil && time.Since(*t) < upgradedFor {
-		return nil
-	}
-	reach, err := g.admin.Reach(ctx, 0)
-	if err != nil {
-		return err
-	}
-	var older []string
-	for _, s := range reach.Unreached {
-		if s.State == admin.ReachOlder {
-			older = append(older, strings.TrimSuffix(s.Zone+"/"+s.Scheduler, "/"))
-		}
-	}
-	if len(older) > 0 {
-		return fmt.Errorf("%w: these schedulers run an older release, which would ignore the restriction: %s. Upgrade "+
-			"or stop them, then try again", api.ErrInvalid, strings.Join(older, ", "))
-	}
-	g.checked.Store(new(time.Now()))
-	return nil
 }

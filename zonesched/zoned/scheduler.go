@@ -237,7 +237,7 @@ func (s *scheduler) sendDigest() {
 		Epoch:    s.core.Epoch(), Seq: s.digestSeq,
 		Slots: load.Slots, Busy: load.Busy, Queued: load.Queued, Delayed: load.Delayed, Kinds: c.Kinds(api.MaxNodeKinds),
 		Policy: c.PolicyName(), Mode: c.Mode().String(), Guarded: c.WaitingBreaker().Stopped,
-		Distrusted: c.ForestBreaker().Lost, PullsShares: true, Link: s.deps.LinkLoad(), Copying: s.copying(),
+		Distrusted: c.ForestBreaker().Lost, Link: s.deps.LinkLoad(), Copying: s.copying(),
 		Trial: c.TrialRuns(), Regions: s.regions.byDistance(), Drained: s.drained.Load(), Release: release(),
 		Health: s.zoneHealth(), Leader: s.cfg.Name, Outages: c.Outages(time.Now()), Working: s.working(),
 	}

@@ -16,10 +16,9 @@ import (
 
 // metering is the leader's part in counting usage. See package meter.
 type metering struct {
-	keeper    atomic.Pointer[usagestore.Keeper] // of the latest term
-	clock     func() (time.Time, bool)          // nil unless this is an edge site
-	unmetered atomic.Int64
-	canceled  func(function string, runMs float64) // see OnCanceled
+	keeper   atomic.Pointer[usagestore.Keeper]    // of the latest term
+	clock    func() (time.Time, bool)             // nil unless this is an edge site
+	canceled func(function string, runMs float64) // see OnCanceled
 }
 
 // OnCanceled makes the leader call f for each execution of a function "tenant/name" that was canceled. No response has
@@ -45,7 +44,7 @@ func (e *env) followHubClock() func(time.Time) {
 func (d *Daemon) keepUsage(term context.Context, epoch api.Epoch) {
 	k := usagestore.NewKeeper(term, epoch, usagestore.Deps{
 		Zone: d.cfg.Zone, Site: d.place().Name(), Objects: d.deps.Objects, Clock: d.metering.clock,
-		ObjectsAt: d.deps.ObjectsAt, Unmetered: &d.metering.unmetered, Log: d.deps.Log,
+		ObjectsAt: d.deps.ObjectsAt, Log: d.deps.Log,
 		WarmMB: func(ctx context.Context) (map[string]int, error) { return read(ctx, d.sched, d.sched.view.WarmMB) },
 	})
 	d.metering.keeper.Store(k)
@@ -63,9 +62,6 @@ func (m *metering) receive(ctx context.Context, r meter.Report) (meter.Receipt, 
 func (m *metering) observe(c *wire.Completion) {
 	if c.RunMs <= 0 || c.Resent || c.Stream != 0 {
 		return
-	}
-	if !c.Metered {
-		m.unmetered.Add(1)
 	}
 	if c.Outcome == api.OutcomeCanceled && c.Echo.Runtime != api.RuntimeModel && m.canceled != nil {
 		m.canceled(c.Echo.Function, c.RunMs)

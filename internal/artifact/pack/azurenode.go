@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // azureNodeAdapter does the work of Azure's host and worker for the Node.js programming model v4. It ships in the
@@ -68,7 +70,7 @@ func azureMainIn(dir string) *regexp.Regexp {
 		return nil
 	}
 	text, _ := ReadFile(filepath.Join(dir, "package.json"), maxSourceBytes) // without one, it is no such project
-	_, main := azureMain(AsUTF8(text))
+	_, main := azureMain(bom.Decode(text))
 	return main
 }
 

@@ -9,8 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // urlLogin matches the start of a URL with a password or a token, unless that is a variable.
@@ -89,7 +88,7 @@ func isConfidential(f *zip.File) bool {
 
 // hasLogin reports whether a line matches. Lock files and text files can be large, so it skips most lines.
 func hasLogin(content []byte, login *regexp.Regexp) bool {
-	content = AsUTF8(content)
+	content = bom.Decode(content)
 	for line := range bytes.Lines(content) {
 		has := func(s string) bool { return bytes.Contains(line, []byte(s)) }
 		if (has("@") && has("://") || has("_auth") || has("_password") || has("npmAuth")) && login.Match(line) {
@@ -106,10 +105,4 @@ func Abridged(names []string) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 	}
 	return strings.Join(names, ", ")
-}
-
-// AsUTF8 decodes text by its byte order mark, if it has one. PowerShell writes UTF-16.
-func AsUTF8(content []byte) []byte {
-	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), content) // a parser rejects what remains
-	return text
 }

@@ -45,8 +45,8 @@ func cutFactory(handler string) (name, call string) {
 	return handler, ""
 }
 
-// storedCall checks the arguments of a factory, and escapes the dots in their strings. Nodes of release 0.5.0 split a
-// handler at its last dot: they should report the factory, and not a missing module.
+// storedCall checks the arguments of a factory, and escapes the dots in their strings. Stored handlers have this
+// form, so another one would make the next apply deploy them again.
 func storedCall(call string) (string, error) {
 	if call != "" && !literalsRE.MatchString(call) {
 		return "", fmt.Errorf(`%w: --handler: the arguments of a factory must be literals, as in `+

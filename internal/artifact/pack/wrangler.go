@@ -10,6 +10,8 @@ import (
 	"slices"
 
 	"github.com/BurntSushi/toml"
+
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // WranglerFiles configure a Cloudflare Worker. The first that exists counts.
@@ -60,7 +62,7 @@ func UnmarshalJSONC(text []byte, v any) error {
 
 // ParseWrangler parses TOML or JSON with comments, as the name says.
 func ParseWrangler(name string, content []byte) (*Wrangler, error) {
-	text := AsUTF8(content)
+	text := bom.Decode(content)
 	unmarshal := toml.Unmarshal
 	if path.Ext(name) != ".toml" {
 		unmarshal = UnmarshalJSONC

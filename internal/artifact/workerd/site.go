@@ -16,6 +16,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // Assets is Wrangler's setting "assets", which Wrangler has validated.
@@ -98,7 +99,7 @@ func (s *site) addAssets(to string, p *Project) error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		texts[name] = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(pack.AsUTF8(content)))
+		texts[name] = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(bom.Decode(content)))
 	}
 	s.addRedirects(texts[redirectsFile])
 	s.addHeaders(texts[headersFile])

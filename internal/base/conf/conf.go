@@ -205,7 +205,7 @@ func (c *keyCheck) section(prefix string, entries map[string]any) {
 			continue
 		}
 		switch kind := classify(key, c.leaves); {
-		case kind == keySection && value == nil:
+		case kind == keySection && value == nil, kind == keyUnknown && isRetired(key):
 			delete(entries, name)
 		case kind == keySection && emptyMap(value), kind == keyLeaf && value != nil:
 		case len(c.errs) == maxKeyErrors:
@@ -218,6 +218,19 @@ func (c *keyCheck) section(prefix string, entries map[string]any) {
 			c.errs = append(c.errs, fmt.Errorf("key %q is a section and cannot have a value", key))
 		}
 	}
+}
+
+// retiredKeys have no effect, but files that --print-config or rubato init has written have them, below any prefix.
+var retiredKeys = []string{
+	"zone.scheduler.scout", "zone.scheduler.slow_start", "zone.scheduler.keep_rule", "zone.hand_over",
+	"limit_accelerator",
+}
+
+// isRetired takes a key or the name of a variable.
+func isRetired(name string) bool {
+	return slices.ContainsFunc(retiredKeys, func(key string) bool {
+		return strings.HasSuffix(envName("_", name), envName("_", key))
+	})
 }
 
 func emptyMap(v any) bool {
@@ -267,6 +280,9 @@ func loadEnv(ko *koanf.Koanf, prefix string, leaves []leaf) error {
 	set := map[string]any{}
 	p := env.Provider("", env.Opt{Prefix: prefix, TransformFunc: func(name, value string) (string, any) {
 		l, ok := byName[name]
+		if !ok && isRetired(name) {
+			return "", nil
+		}
 		if !ok {
 			nested := "_" + strings.TrimPrefix(name, prefix)
 			errs = append(errs, unknown("variable "+name, name, nested, slices.Collect(maps.Keys(byName))))

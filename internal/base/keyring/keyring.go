@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/rubato-faas/rubato/internal/base/bom"
 	"github.com/rubato-faas/rubato/internal/base/durable"
 )
 
@@ -57,10 +58,11 @@ func newKey(secret []byte) Key {
 
 // Parse reads a key file: one key of 32 bytes per line, in base64 or hex, and comments. Errors never quote it.
 func Parse(text []byte) (r Ring, err error) {
+	text = bom.Decode(text)
 	if slices.Contains(text, 0) {
-		return nil, errors.New("binary data or UTF-16: want text in UTF-8")
+		return nil, errors.New("binary data: want text in UTF-8")
 	}
-	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+	for i, line := range strings.Split(string(text), "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}

@@ -2,7 +2,7 @@ package places
 
 import "strings"
 
-// These end the warnings that always apply to a place. Gateways of 0.8.0 send the same words, so they cannot change.
+// These end the warnings that always apply to a place. The command matches these words, so they cannot change.
 const (
 	NoteOwnZones   = "A gateway of the hub or of a region shows all"
 	NoteOwnObjects = "Each place has its own: use one of its gateways"

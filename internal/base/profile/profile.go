@@ -20,7 +20,9 @@ import (
 const MaxSeconds = 100
 
 // Kinds are the profiles. Those that are Recorded come first.
-func Kinds() []string { return []string{"cpu", "block", "mutex", "heap", "allocs", "goroutine"} }
+func Kinds() []string {
+	return []string{"cpu", "block", "mutex", "heap", "allocs", "goroutine", "goroutineleak"}
+}
 
 // Recorded reports whether a profile is recorded over time. The others are snapshots.
 func Recorded(kind string) bool { return kind == "cpu" || kind == "block" || kind == "mutex" }

@@ -29,7 +29,7 @@ import (
 // model under numbers, and then index.json, which says what the numbers are and has everything else. The last file is
 // the SHA-256 of the index. A file that the index omits is ignored: its object changed while it was read.
 const (
-	archiveVersion = catalog.LogVersion - logBeforeArchives
+	archiveVersion = catalog.LogVersion - 2 // backups began with log version 3
 	dirPrefix      = "rubato-cluster/"
 	indexName      = "index.json"
 	checksumName   = "index.sha256"
@@ -56,7 +56,6 @@ type index struct {
 	Version int       `json:"version"`
 	Created time.Time `json:"created"`
 	savedCatalog
-	// Audit does not raise Version: a release without an audit log can restore all the rest.
 	Audit   []api.AuditRecord `json:"audit,omitempty"`
 	Pool    string            `json:"pool,omitempty"` // digest of the shared model's manifest
 	Entries []entry           `json:"entries"`

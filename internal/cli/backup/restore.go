@@ -86,7 +86,7 @@ func Restore(ctx context.Context, f *os.File, name string, o *Options) (*Summary
 		return nil, fmt.Errorf("the restore is incomplete: run the command again, and add --overwrite if it then "+
 			"lists functions from this backup: %w", err)
 	}
-	if s.Audit, err = all.hub().restoreAudit(ctx, ix.Audit, o.Progress); err != nil {
+	if s.Audit, err = all.hub().restoreAudit(ctx, ix.Audit); err != nil {
 		return nil, fmt.Errorf("the restore is incomplete: run the command again: %w", err)
 	}
 	if err := o.restoreKeys(f, ix); err != nil {
@@ -280,7 +280,10 @@ func (s *site) deploy(ctx context.Context, f *savedFunction, last uint64) error 
 		}
 		want := v.Version
 		v.Version = 0
-		got, err := s.putVersion(ctx, put, last, want)
+		if want > last+1 {
+			put.Target = want
+		}
+		got, err := s.change(ctx, put)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -37,8 +36,6 @@ type site struct {
 	models     objectstore.Store // only at the hub
 	hubKey     keyring.Hub       // signs changes; set by a restore
 	progress   io.Writer
-	// noTargetUntilMs is a Unix time, see putVersion.
-	noTargetUntilMs atomic.Int64
 }
 
 // sites are the hub, and then the edge sites.

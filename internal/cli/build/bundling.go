@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
 )
 
 // namedKeepNames is in api.Extras.Named unless a function has --legacy-bundle. Those of 0.6.0 lack it, and may have
@@ -23,7 +24,7 @@ func (b *Build) chooseBundling(ctx context.Context) (bool, error) {
 		}
 		legacy = isLegacy(deployed)
 		if legacy {
-			b.notef(Info, "", "this update is bundled as in 0.6.0, which renames classes and moves modules. To "+
+			b.notef(Info, "", "this function has the legacy bundle, which renames classes and moves modules. To "+
 				"build it as it runs from source, use --legacy-bundle=false (app.yaml: legacy-bundle: false); "+
 				"table names may change then")
 		}
@@ -34,11 +35,20 @@ func (b *Build) chooseBundling(ctx context.Context) (bool, error) {
 
 // storeBundling notes the choice in a version, or passes on the previous one.
 func (b *Build) storeBundling(previous, f *api.Function) {
-	keeps := previous != nil && !isLegacy(previous)
+	keeps := !isLegacy(previous) && (previous != nil || f.Interpreter == pack.Node)
 	if b.keepsNames != nil {
 		keeps = *b.keepsNames
 	}
 	if keeps {
 		f.Named = append(f.Named, namedKeepNames)
 	}
+}
+
+// KeepBundling is for a version that Resolve has made without the previous one, although there is one. Unless a build
+// has chosen, it passes on that one's choice.
+func (b *Build) KeepBundling(previous *api.Function, named []string) []string {
+	if b.keepsNames != nil || !isLegacy(previous) {
+		return named
+	}
+	return slices.DeleteFunc(slices.Clone(named), func(name string) bool { return name == namedKeepNames })
 }

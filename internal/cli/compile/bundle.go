@@ -16,6 +16,7 @@ import (
 	esbuild "github.com/evanw/esbuild/pkg/api"
 
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // bundle builds a handler or a Worker into one file, as AWS SAM and Wrangler do. For a server, see transpiler.
@@ -209,7 +210,7 @@ func emitsMetadata(file string, seen map[string]bool) *bool {
 		CompilerOptions struct{ EmitDecoratorMetadata *bool }
 	}
 	text, _ := pack.ReadFile(file, maxTextBytes) // it is optional
-	if err := pack.UnmarshalJSONC(pack.AsUTF8(text), &c); err != nil || seen[file] {
+	if err := pack.UnmarshalJSONC(bom.Decode(text), &c); err != nil || seen[file] {
 		return nil
 	}
 	seen[file] = true

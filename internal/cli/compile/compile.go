@@ -37,7 +37,7 @@ type Request struct {
 	Handler string
 	// Arch returns the architecture of the nodes. Only a Go build calls it.
 	Arch func() (string, error)
-	// Legacy reports whether to build as 0.6.0 did: servers are bundled too, and classes can get other names. Only
+	// Legacy reports whether to make the legacy bundle: servers are bundled too, and classes can get other names. Only
 	// builds with esbuild call it. It may be nil.
 	Legacy func() (bool, error)
 	// External are packages that stay out of a bundle. Format is the bundle's, if package.json is not to decide.

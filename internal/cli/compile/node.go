@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 	"github.com/rubato-faas/rubato/internal/cli/install"
 )
 
@@ -31,7 +32,7 @@ type nodePackage struct {
 // readPackage leaves an invalid file to the package manager, which says what is wrong with it.
 func readPackage(dir string) (p nodePackage) {
 	if text, err := pack.ReadFile(filepath.Join(dir, packageJSON), maxTextBytes); err == nil {
-		_ = json.Unmarshal(pack.AsUTF8(text), &p)
+		_ = json.Unmarshal(bom.Decode(text), &p)
 		p.dir = dir
 	}
 	return p

@@ -141,6 +141,9 @@ func (a *Applier) deploy(ctx context.Context, c *manifest.Change) error {
 	if f.IfVersion = new(a.state.Functions[c.Name].Version); p == nil { // a rollback: the cluster has the code
 		p = &Package{}
 	}
+	if before, exists := a.state.Functions[c.Name]; exists && p.Build != nil {
+		f.Named = p.Build.KeepBundling(manifest.Stored(&before), f.Named)
+	}
 	f.WithRollout = a.waves[c.Name]
 	a.warnOfEventFormat(new(a.state.Functions[c.Name]), &f)
 	check := checkFor(&f, c.Action != manifest.Create, a.NoCheck || p.NoCheck)
@@ -251,14 +254,13 @@ func readState(ctx context.Context, c *client.Client) (*manifest.State, error) {
 	for _, sc := range schedules {
 		s.Schedules[sc.Name] = sc.Schedule
 	}
-	switch sources, err := c.Sources(ctx); {
-	case err == nil:
-		s.Sources = map[string]api.EventSource{}
-		for _, so := range sources {
-			s.Sources[so.Name] = so.EventSource
-		}
-	case !errors.Is(err, api.ErrNotFound): // a gateway of 0.5.0 has no such route
+	sources, err := c.Sources(ctx)
+	if err != nil {
 		return nil, err
+	}
+	s.Sources = map[string]api.EventSource{}
+	for _, so := range sources {
+		s.Sources[so.Name] = so.EventSource
 	}
 	secrets, err := c.Secrets(ctx)
 	for _, secret := range secrets {
@@ -270,7 +272,7 @@ func readState(ctx context.Context, c *client.Client) (*manifest.State, error) {
 // readBrokers adds them to s if one of the wanted sources is new. The gateway has to ask every zone.
 func readBrokers(ctx context.Context, c *client.Client, s *manifest.State, wanted []string) (err error) {
 	for _, name := range wanted {
-		if _, exists := s.Sources[name]; !exists && s.Sources != nil {
+		if _, exists := s.Sources[name]; !exists {
 			s.Brokers, err = c.Brokers(ctx)
 			break
 		}

@@ -2,7 +2,6 @@ package deploy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -68,18 +67,14 @@ func (d *Deployer) setAsync(ctx context.Context, name string, policy api.AsyncPo
 	})
 }
 
-// setMark sends no request for what the function already has: an older cluster would reject it.
+// setMark sends no request for what the function already has.
 func (d *Deployer) setMark(ctx context.Context, name string, mark *setting.Setting, on bool) error {
 	return d.Step(ctx, func(ctx context.Context) error {
 		current, err := d.Client.Controls(ctx, name)
 		if err != nil || mark.IsOn(&current) == on {
 			return err
 		}
-		err = d.Client.SetMark(ctx, name, mark.Key, on)
-		if errors.Is(err, api.ErrNotFound) {
-			return fmt.Errorf("the gateway may run an older release: %w", err)
-		}
-		return err
+		return d.Client.SetMark(ctx, name, mark.Key, on)
 	})
 }
 

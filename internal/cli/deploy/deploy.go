@@ -158,13 +158,10 @@ func (d *Deployer) untilCurrent(again string, attempt func() error) error {
 	}
 }
 
-// platforms returns those of the nodes that can run a version. A gateway of 0.4.0 knows none.
+// platforms returns those of the nodes that can run a version.
 func (d *Deployer) platforms(ctx context.Context, f *api.Function) (found api.Platforms, err error) {
 	query := url.Values{"zone": f.Sites, "tag": f.Needs.Tags, "accelerator": {f.Needs.Accelerator}}
 	err = d.Step(ctx, func(ctx context.Context) error { return d.Client.Look(ctx, "platforms?"+query.Encode(), &found) })
-	if errors.Is(err, api.ErrNotFound) {
-		return found, nil
-	}
 	return found, err
 }
 

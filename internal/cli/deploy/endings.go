@@ -55,7 +55,7 @@ func (e Ending) String() string {
 // justAborted reports whether a recent abort is the function's last change.
 func (e Ending) justAborted() bool { return e.Aborted && e.current < e.Candidate && e.age < abortGuard }
 
-// LastRollout returns the ending of a function. Older gateways and coordinators know none.
+// LastRollout returns the ending of a function.
 func (d *Deployer) LastRollout(ctx context.Context, function string) (e Ending, err error) {
 	err = d.Step(ctx, func(ctx context.Context) error {
 		f, err := d.Client.FunctionZones(ctx, function)

@@ -95,7 +95,7 @@ func (s *applyRecords) readAll(ctx context.Context) (all []storedRecord, _ error
 		return nil, err
 	}
 	remote, err := s.client.RemoteRecords(ctx, s.app)
-	if err != nil && !errors.Is(err, api.ErrNotFound) {
+	if err != nil {
 		return nil, err
 	}
 	s.keys = nil

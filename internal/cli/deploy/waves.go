@@ -68,9 +68,7 @@ func (d *Deployer) planWaves(ctx context.Context, app string, names []string) (m
 			}
 			return err
 		})
-		if errors.Is(err, api.ErrNotFound) {
-			return nil, fmt.Errorf("the gateway may run an older release, which has no waves: %w", err)
-		} else if err != nil {
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -92,15 +90,12 @@ func (d *Deployer) follow(r api.Rollout) {
 	d.Rollout.Rollouts = append(d.Rollout.Rollouts, r)
 }
 
-// Rollouts returns those of the tenant. A gateway of 0.7.0 knows none.
+// Rollouts returns those of the tenant.
 func (d *Deployer) Rollouts(ctx context.Context) (all []api.Rollout, err error) {
 	err = d.Step(ctx, func(ctx context.Context) (err error) {
 		all, err = d.Client.Rollouts(ctx)
 		return err
 	})
-	if errors.Is(err, api.ErrNotFound) {
-		return nil, nil
-	}
 	return all, err
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
-	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
@@ -27,7 +26,7 @@ func (c *checker) access() {
 	risky := map[string][]string{}
 	for _, g := range c.gateways {
 		r := g.Report
-		if r == nil || r.Access == nil { // older releases have none
+		if r == nil || r.Access == nil {
 			continue
 		}
 		used = used || r.Access.Used
@@ -35,7 +34,7 @@ func (c *checker) access() {
 			holders["scheduler "+r.Zone+"/"+r.Scheduler] = hubKeys{r.Access.HubKeys, r.Access.HubKeyError}
 		}
 		for _, replica := range r.Coordinators {
-			if h := replica.HealthCheck; h != nil && h.LogVersion >= catalog.AccessVersion {
+			if h := replica.HealthCheck; h != nil {
 				holders["coordinator "+replica.Name] = hubKeys{h.HubKeys, h.HubKeyError}
 			}
 		}
@@ -83,11 +82,7 @@ func (c *checker) hubKeys(holders map[string]hubKeys, used bool) {
 
 func (c *checker) schedulerAccess(s *admin.SchedulerReach) {
 	where := strings.TrimSuffix("scheduler "+s.Zone+"/"+s.Scheduler, "/")
-	switch s.State {
-	case admin.ReachOlder:
-		c.add(severityProblem, where, "runs an older release, which rejects the catalog's tokens and ignores the limits "+
-			"and suspensions of tenants", "Upgrade it, or stop it.")
-	case admin.ReachDiverged:
+	if s.State == admin.ReachDiverged {
 		c.remarks(where, wire.DivergedRemark)
 	}
 	for _, key := range s.Held {

@@ -136,6 +136,9 @@ func (c *checker) daemon(where string, result *wire.HealthCheck, ahead time.Dura
 	c.daemons = append(c.daemons, daemonInfo{where, result.Version, ahead})
 }
 
+// tooOld notes a daemon of an unsupported release. Newer daemons report those that they reject themselves.
+func (c *checker) tooOld(where string) { c.remarks(where, wire.TooOldRemark("")) }
+
 func (c *checker) remarks(where string, list ...wire.Remark) {
 	for _, r := range list {
 		severity := severityWarning

@@ -27,6 +27,10 @@ func (c *checker) fleet(r *report.Report, asked map[string]*gatewayResponse) {
 			c.add(severityNote, "site "+z.Digest.Site, "is unconfined: its machines can read and change all tenants",
 				`If they can be stolen, replace it by a joined site: see docs/guides/edge.md.`)
 		}
+		if z.Digest.Site != "" && wire.IsTooOld(z.Digest.Release) {
+			c.add(severityProblem, c.part("zone", z.Name), "runs a release older than "+wire.OldestRelease+
+				", so it gets no deployments and no revocations", "Upgrade its machines. Until then, it serves what it has.")
+		}
 		if z.State == coordinator.ZoneLive {
 			c.outages(z)
 		}
@@ -66,13 +70,9 @@ func (c *checker) outages(z *coordinator.ZoneStatus) {
 // liveZone checks a zone by its digest, since the gateways of an edge site may be behind NAT.
 func (c *checker) liveZone(r *report.Report, z *coordinator.ZoneStatus) {
 	c.pendingElsewhere(z)
-	switch {
-	case places.Of(&z.Digest).Trusted():
+	if places.Of(&z.Digest).Trusted() {
 		c.skipped("zone %s%s", z.Name, addGateway)
-	case z.Digest.Health == nil:
-		c.add(severityNote, "zone "+z.Name, "is online, but its release reports no problems to the hub",
-			`Upgrade it. Until then, run "rubato doctor" at its site.`)
-	default:
+	} else {
 		c.part("zone", z.Name)
 	}
 	problems, replied := r.Problems[z.Name]

@@ -8,7 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
-// UnisolatedFix says what to do about versions that releases 0.1.0 and 0.2.0 stored without isolation.
+// UnisolatedFix says what to do about versions that early releases stored without isolation.
 const UnisolatedFix = "Redeploy the function. Move aliases to the new version, and unpublish old versions with " +
 	"\"rubato publish NAME VERSION --undo\"."
 

@@ -12,17 +12,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons/report"
 )
 
-// restrictions checks the restrictions of nodes. A cluster without any gets no findings.
+// restrictions checks the restrictions of nodes.
 func (c *checker) restrictions(zones map[string]*gatewayResponse) {
-	if !c.anyNode(func(r *api.Restrictions) bool { return r != nil }) {
-		return
-	}
-	for _, g := range c.gateways {
-		if r := g.Report; r != nil && r.Restrictions == nil {
-			c.add(severityWarning, "scheduler "+r.Zone+"/"+r.Scheduler, "does not know the restrictions of nodes: as a "+
-				"leader, it sends them calls that they reject, which delays other calls", upgradeFix)
-		}
-	}
 	c.forbidden(zones)
 	if !c.anyNode(func(r *api.Restrictions) bool { return r != nil && r.Untrusted }) {
 		return

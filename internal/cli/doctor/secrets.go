@@ -16,7 +16,7 @@ func (c *checker) secrets() {
 	var reports []*report.Report
 	encrypts := map[string]string{} // a scheduler that encrypts with each key
 	for _, g := range c.gateways {
-		if r := g.Report; r != nil && r.Secrets != nil { // older releases have no keys
+		if r := g.Report; r != nil && r.Secrets != nil {
 			reports = append(reports, r)
 			if len(r.Secrets.Keys) > 0 && !r.Place().Confined() {
 				encrypts[r.Secrets.Keys[0]] = r.Zone + "/" + r.Scheduler

@@ -72,10 +72,6 @@ func (c *checker) coordinators(g *gatewayResponse) bool {
 	if g.Report.Place().Confined() {
 		return false
 	}
-	if len(g.Report.Coordinators) == 0 {
-		c.tooOld("coordinators")
-		return true
-	}
 	for _, replica := range g.Report.Coordinators {
 		where := c.part("coordinator", replica.Name)
 		switch {

@@ -29,9 +29,6 @@ var sourceFixes = map[api.SourceState]string{
 // sourceZone is what the schedulers of a zone report about sources.
 type sourceZone struct {
 	name, leader string
-	// oldLeader: the leader's release has no sources. oldStandbys names such standbys.
-	oldLeader   bool
-	oldStandbys []string
 	// hasBroker is by source and scheduler. Schedulers that were not asked, or do not list a source, are missing.
 	hasBroker map[string]map[string]bool
 	// problems are by source.
@@ -93,7 +90,7 @@ func (c *checker) sources(responses map[string]*gatewayResponse) {
 func allLeadersLack(zones []*sourceZone, source string) bool {
 	return !slices.ContainsFunc(zones, func(z *sourceZone) bool {
 		has, asked := z.hasBroker[source][z.leader]
-		return has || !asked && !z.oldLeader
+		return has || !asked
 	})
 }
 
@@ -104,14 +101,7 @@ func (c *checker) sourceZone(main *report.Report) *sourceZone {
 		problems: map[string]report.SourceProblem{},
 	}
 	for _, g := range c.gateways {
-		switch r := g.Report; {
-		case r == nil || r.Zone != z.name:
-		case r.Sources == nil && r.Scheduler == z.leader:
-			z.oldLeader = true
-		case r.Sources == nil:
-			z.oldStandbys = append(z.oldStandbys, r.Scheduler)
-		default:
-			z.oldLeader = z.oldLeader || r.Sources.OldLeader
+		if r := g.Report; r != nil && r.Zone == z.name && r.Sources != nil {
 			for _, s := range r.Sources.Defined {
 				if z.hasBroker[s.Name] == nil {
 					z.hasBroker[s.Name] = map[string]bool{}
@@ -143,20 +133,11 @@ func (c *checker) sourceIn(z *sourceZone, s *report.Source) bool {
 	}
 	where := c.part("source", s.Name)
 	leaderHas, asked := has[z.leader]
-	switch {
-	case z.oldLeader:
-		c.add(severityProblem, where, fmt.Sprintf("is not consumed in zone %s: its leader runs a release without sources",
-			z.name), upgradeFix)
-		return true
-	case asked && !leaderHas:
+	if asked && !leaderHas {
 		c.add(severityProblem, where, fmt.Sprintf("is not consumed in zone %s: its leader %s has no broker %s for the "+
 			"source's tenant", z.name, z.leader, s.Broker), brokerFix)
 		delete(z.problems, s.Name) // the leader may say the same
 		return true
-	}
-	for _, name := range z.oldStandbys {
-		c.add(severityWarning, "scheduler "+z.name+"/"+name,
-			"runs a release without sources, so the zone's sources stop if it becomes the leader", upgradeFix)
 	}
 	for _, name := range slices.Sorted(maps.Keys(has)) {
 		if !has[name] {

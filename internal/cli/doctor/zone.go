@@ -54,10 +54,6 @@ func (c *checker) zone(g *gatewayResponse) {
 		if n.Failing != nil {
 			c.remarks(where, n.Failing.Remark(n.Name))
 		}
-		if n.Overbooks && n.Accelerator != "" {
-			c.add(severityNote, where, "does not limit the use of its accelerator, since by_use measures only CPU and RAM",
-				`Set limit_accelerator. See "GPUs" in docs/guides/nodes.md.`)
-		}
 		if n.Slower > 0 {
 			c.add(severityNote, where, "runs calls slower than comparable nodes: "+console.Slowdown(n.Slower, n.SlowMs),
 				"Calls prefer faster nodes. Check its machine for other load, a slow disk or thermal throttling.")

@@ -14,6 +14,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/artifact/workerd"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // maxBytes limits a file. A larger one counts as missing.
@@ -30,7 +31,7 @@ func Ignored(dir string, f *api.Function) []string {
 // read returns a file as UTF-8, or nothing.
 func read(dir, name string) []byte {
 	content, _ := pack.ReadFile(filepath.Join(dir, name), maxBytes) // most projects lack it
-	return pack.AsUTF8(content)
+	return bom.Decode(content)
 }
 
 var plainKeyRE = regexp.MustCompile(`^[\w.$-]{1,100}$`)

@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // A document consists of nil, string, []any and object. Numbers and booleans keep their text.
@@ -29,8 +29,8 @@ var errTooLarge = errors.New("it is too large or too deeply nested once its refe
 
 // decode parses YAML or JSON. Tags such as !Ref become the objects that they abbreviate.
 func decode(content []byte) (object, error) {
-	text, _, err := transform.Bytes(unicode.BOMOverride(transform.Nop), content)
-	if err != nil || !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
+	text := bom.Decode(content)
+	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
 		return nil, errors.New("not UTF-8, or UTF-16 with a byte order mark: save the file as UTF-8")
 	}
 	var root yaml.Node

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 )
 
@@ -79,8 +80,7 @@ func (t *template) noteRest(given map[string]string) {
 	}
 	for _, file := range []string{"samconfig.toml", "samconfig.yaml", "samconfig.yml"} {
 		text, _ := pack.ReadFile(t.path(file), maxSourceBytes) // it is optional
-		ascii := strings.ReplaceAll(string(text), "\x00", "")  // also of UTF-16
-		_, overrides, _ := strings.Cut(ascii, "parameter_overrides")
+		_, overrides, _ := strings.Cut(string(bom.Decode(text)), "parameter_overrides")
 		missing := slices.DeleteFunc(otherKeys(t.doc["Parameters"], keys(given)...), func(name string) bool {
 			return !strings.Contains(overrides, name)
 		})

@@ -3,7 +3,6 @@
 package input
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 	"github.com/rubato-faas/rubato/internal/daemons/cmdline"
 )
 
@@ -48,10 +48,10 @@ func Payload(stdin io.Reader, text, file string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("read payload: %w", err)
 		}
-		text = string(bytes.TrimPrefix(b, []byte("\uFEFF")))
+		text = string(bom.Decode(b))
 	}
 	if !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
-		return "", Usage("the payload is binary or UTF-16: want UTF-8 text")
+		return "", Usage("the payload is binary: want text")
 	}
 	return text, nil
 }

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // Variables reads NAME=VALUE from the files of FLAG-file, then from the arguments of flag. A later value replaces an
@@ -18,8 +20,9 @@ func Variables(flag string, stdin io.Reader, files, args []string) (map[string]s
 		if err != nil {
 			return nil, fmt.Errorf("read %s-file: %w", flag, err)
 		}
+		b = bom.Decode(b)
 		if !utf8.Valid(b) || strings.Contains(string(b), "\x00") {
-			return nil, Usage("%s-file %s: not valid UTF-8 text: save the file as UTF-8", flag, path)
+			return nil, Usage("%s-file %s: not UTF-8, or UTF-16 with a byte order mark: save the file as UTF-8", flag, path)
 		}
 		if err := parseEnvFile(string(b), env); err != nil {
 			return nil, Usage("%s-file %s, %v", flag, path, err)
@@ -52,7 +55,7 @@ var (
 // parseEnvFile adds the variables of a file in the format of Docker Compose to env. Compose's own parser does not suit:
 // it expands $ and reads the environment, and its errors quote values, which may be secrets.
 func parseEnvFile(text string, env map[string]string) error {
-	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 	for rest := strings.TrimSpace(text); rest != ""; rest = strings.TrimSpace(rest) {
 		if rest[0] == '#' {
 			_, rest, _ = strings.Cut(rest, "\n")

@@ -16,6 +16,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // The files that declare dependencies.
@@ -139,7 +140,7 @@ func readText(file string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text = pack.AsUTF8(text)
+	text = bom.Decode(text)
 	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 {
 		return "", fmt.Errorf("%s is neither UTF-8 nor UTF-16 with a byte order mark: save it as UTF-8", file)
 	}

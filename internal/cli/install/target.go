@@ -88,10 +88,8 @@ func (t *Target) resolve(host string, platforms []api.Platform) (mixed bool, err
 // only returns the value that all nodes report. Otherwise the user must choose one with flag.
 func only(values []string, what, flag string) (string, error) {
 	switch {
-	case len(values) == 0:
+	case len(values) == 0 || slices.Contains(values, ""):
 		return "", fmt.Errorf("no suitable node reports its %s: set it with %s", what, flag)
-	case slices.Contains(values, ""):
-		return "", fmt.Errorf("nodes of release 0.4.0 or older do not report their %s: set it with %s", what, flag)
 	case slices.Min(values) != slices.Max(values):
 		return "", fmt.Errorf("the nodes differ in their %s (%s): select one with %s", what, listed(values), flag)
 	}

@@ -44,6 +44,5 @@ These commands are for developers of Rubato.`,
 		newExperiments, newLearn, newScore, newBound, newFederate, newSim, newSimVsLive,
 	} {
 		group.AddCommand(command(h))
-		addOldName(root, command(h))
 	}
 }

@@ -20,7 +20,7 @@ import (
 type State struct {
 	Functions map[string]client.Function `json:"functions"`
 	Schedules map[string]api.Schedule    `json:"schedules"`
-	// Sources is nil if they are unknown: the gateway, or the command that wrote the record, is of 0.5.0.
+	// Sources is nil if they are unknown, as in a record of 0.5.0. A rollback then leaves them alone.
 	Sources map[string]api.EventSource `json:"sources,omitzero"`
 	Secrets []string                   `json:"-"`
 	// Brokers are needed only by a plan that creates a source.

@@ -8,8 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 )
 
-// RecordFormat is the Format of this release's records. Raise it if an older release would misread them. 0.5.0
-// ignores their sources, and leaves those as they are.
+// RecordFormat is the Format of this release's records. Raise it if an older release would misread them.
 const RecordFormat = 1
 
 // Record is what an apply has replaced. Its JSON is stored in the cluster.

@@ -157,9 +157,6 @@ func (b *rollback) obstacles(c *Change) (reasons []string) {
 }
 
 func (b *rollback) sourceObstacles(want *Source) []string {
-	if b.now.Sources == nil {
-		return []string{errNoSources}
-	}
 	_, problem := want.missingBroker(b.now.Brokers)
 	if now, exists := b.now.Sources[want.Name]; exists {
 		_, problem = want.conflict(&now)

@@ -82,15 +82,10 @@ func (s *Source) validate(without string) error {
 	return (&api.Resource{Kind: api.KindSource, Tenant: anyName, Name: s.Name, Source: &spec}).Validate()
 }
 
-// errNoSources is about a gateway of 0.5.0.
-const errNoSources = "the gateway does not support sources: upgrade the cluster"
-
 // checkSource is the part of checkState that only sources need.
 func (f *File) checkSource(want *Source, s *State) {
 	before, exists := s.Sources[want.Name]
 	switch {
-	case s.Sources == nil:
-		f.Reject(&want.Entry, want.Line, errNoSources)
 	case want.Broken:
 	case exists:
 		if key, problem := want.conflict(&before); problem != "" {

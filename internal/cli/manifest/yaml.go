@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
@@ -11,7 +10,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
-	"golang.org/x/text/encoding/unicode"
+
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // Limits of a document with its aliases expanded. One that exceeds them is rejected.
@@ -59,10 +59,7 @@ func documents(text string) (docs []*yaml.Node, _ error) {
 
 // decode returns the content as UTF-8 with LF line endings.
 func (f *File) decode(b []byte) (text string, ok bool) {
-	if bytes.HasPrefix(b, []byte("\xff\xfe")) || bytes.HasPrefix(b, []byte("\xfe\xff")) {
-		b, _ = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().Bytes(b) // replaces what is invalid
-	}
-	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(string(b), "\ufeff"))
+	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(bom.Decode(b)))
 	for i, line := range strings.Split(text, "\n") {
 		if !utf8.ValidString(line) || strings.Contains(line, "\x00") {
 			f.errorf(i+1, "not UTF-8, or UTF-16 with a byte order mark: save the file as UTF-8")

@@ -248,7 +248,7 @@ func (g *Group) take(ctx context.Context, step api.RolloutStep) error {
 	return nil
 }
 
-// isDeleted tells a missing function from a missing route, which is what a gateway of 0.7.0 reports.
+// isDeleted tells a missing function from a missing rollout.
 func isDeleted(err error) bool {
 	return errors.Is(err, api.ErrNotFound) && strings.Contains(err.Error(), "no function")
 }

@@ -26,7 +26,7 @@ type joinFile struct {
 	Site    string `yaml:"site"`
 	// Machines has the text of each machine's files, by their names.
 	Machines map[string]map[string]string `yaml:"machines"`
-	// Checksum covers the parsed values, so other line endings and encodings keep it. Files of 0.7.0 have none.
+	// Checksum covers the parsed values, so other line endings and encodings keep it. Stored files can lack it.
 	Checksum string `yaml:"checksum"`
 	// Complete comes last, and so is missing from a truncated copy.
 	Complete bool `yaml:"complete"`

@@ -38,7 +38,6 @@ func serverSet(release string) string { return release + "-server" }
 // NewReleasePlan makes the plan of a cluster whose hub is a release.
 func NewReleasePlan(name string, r Release, hosts []string) (*Plan, error) {
 	p := &Plan{Zones: map[string]Zone{}, Machines: map[string]Machine{}, AutoAsync: true, HomeZones: true}
-	p.LimitAccelerator = true
 	_, err := p.addRelease(name, r, "")
 	return p, cmp.Or(err, p.addHosts("", hosts), p.checkDomains())
 }

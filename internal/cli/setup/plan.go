@@ -30,7 +30,7 @@ type Plan struct {
 	Control bool     `yaml:"control_plane,omitempty"`
 	// Joined are the Sites that are confined to some tenants. The catalog has those.
 	Joined []string `yaml:"joined_sites,omitempty,flow"`
-	// Links has those of the joined sites. Sites of 0.7.0 have none.
+	// Links has those of the joined sites. A stored plan can lack some.
 	Links map[string]Link `yaml:"links,omitempty"`
 	// Revoked are the names of revoked sites and their zones.
 	Revoked []string `yaml:"revoked,omitempty,flow"`
@@ -51,7 +51,7 @@ type Plan struct {
 	AutoAsync bool `yaml:"auto_async,omitempty"`
 	// HomeZones turns on that setting at the hub and in regions. Clusters of earlier releases lack it.
 	HomeZones bool `yaml:"home_zones,omitempty"`
-	// LimitAccelerator turns on that setting of nodes. Clusters of earlier releases lack it.
+	// LimitAccelerator has no effect, but stored plans have it.
 	LimitAccelerator bool `yaml:"limit_accelerator,omitempty"`
 	// Untrusted is nil unless the tenants' code is not trusted.
 	Untrusted *Untrusted `yaml:"untrusted_tenants,omitempty"`
@@ -129,7 +129,6 @@ func newPlan(control bool, machines []Named, servers, hosts []string) (*Plan, er
 	p.Peers = true
 	p.AutoAsync = true
 	p.HomeZones = true
-	p.LimitAccelerator = true
 	if len(servers) == 0 {
 		p.Servers = firstServers(machines)
 	}

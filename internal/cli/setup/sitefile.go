@@ -40,7 +40,6 @@ type settings struct {
 	Region      string            `yaml:"region"`
 	Roles       []string          `yaml:"roles,flow"`
 	ByUse       bool              `yaml:"by_use,omitempty"`
-	LimitGPU    bool              `yaml:"limit_accelerator,omitempty"`
 	Peers       bool              `yaml:"peers,omitempty"`
 	Listen      string            `yaml:"listen,omitempty"`
 	Ports       struct {
@@ -74,11 +73,10 @@ func (p *Plan) settings(name string, hub []string) *settings {
 		Peers:  p.Peers && m.Release == "" && slices.Contains(m.Roles, allinone.RoleNode), // a chart has its own value
 		Joined: p.IsJoined(z.Site), Coordinator: p.coordinatorSettings(name),
 	}
-	s.LimitGPU = p.LimitAccelerator && s.ByUse && !s.Joined // a joined site of an older release rejects the key
 	if slices.Contains(m.Roles, allinone.RoleScheduler) {
 		s.Scheduler.Gateway.Domain = p.domainOf(z.Site)
 		s.Scheduler.Zone.Scheduler.HomeZones = p.HomeZones && p.At(z.Site).Trusted() && z.Tier == "core"
-		if p.AutoAsync && !s.Joined { // a join file must also work with 0.7.0, which rejects the value
+		if p.AutoAsync {
 			s.Scheduler.Async.MaxRunning = "auto"
 		}
 		if p.Tokenless(z.Site) {

@@ -16,7 +16,7 @@ import (
 type Untrusted struct {
 	// GVisor is the node setting gvisor. Empty means that functions run without it.
 	GVisor string `yaml:"gvisor"`
-	// Limits adds the limits for greedy tenants. Plans of 0.6.0 lack it.
+	// Limits adds the limits for greedy tenants. Stored plans can lack it.
 	Limits bool `yaml:"limits,omitempty"`
 }
 

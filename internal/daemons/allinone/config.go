@@ -53,8 +53,6 @@ type Config struct {
 	MemoryMB int `koanf:"memory_mb" doc:"memory for sandboxes, in MB (default: 75 % of the machine's)"`
 	// ByUse is node.node.by_use of the node. It is off by default, so that files of older releases keep their meaning.
 	ByUse bool `koanf:"by_use" doc:"usage-based accounting of memory and slots; rubato init enables it"`
-	// LimitAccelerator is node.node.limit_accelerator, and off by default for the same reason.
-	LimitAccelerator bool `koanf:"limit_accelerator" doc:"exempt accelerators from by_use; rubato init enables it"`
 	// Class and Tags describe the node, see nodeagent.Config.
 	Class string   `koanf:"class" doc:"hardware class of equally fast nodes (default: from CPU, accelerator, quota)"`
 	Tags  []string `koanf:"tags" doc:"labels that functions can require, such as ssd; at most 16"`
@@ -122,8 +120,8 @@ const (
 	// The gateways of a joined site have a second certificate, for callers.
 	FileGatewayCert = "gateway.pem"
 	FileGatewayKey  = "gateway.key"
-	// FileStandalone marks the only machine of a joined site. It is no setting, so that 0.7.0 accepts the same join file,
-	// and so that a later join file can take it back.
+	// FileStandalone marks the only machine of a joined site. It is no setting, so that a later
+	// join file can take it back.
 	FileStandalone = "standalone"
 )
 
@@ -243,7 +241,6 @@ func (c *Config) Derive(file string) error {
 	n.Node.HandOver = c.freeHandOver()
 	n.Store.Wait, n.Store.NoRepair = true, true
 	n.Node.Node.Slots, n.Node.Node.MemoryMB, n.Node.Node.ByUse = c.Slots, c.MemoryMB, c.ByUse
-	n.Node.Node.LimitAccelerator = c.LimitAccelerator
 	n.Node.Node.Class, n.Node.Node.Tags = c.Class, c.Tags
 	n.Node.Peers = c.nodePeers()
 	if c.Joined { // nobody may be able to reach a site that an upgrade stops, so only new join files raise it

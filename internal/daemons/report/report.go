@@ -60,21 +60,17 @@ type Report struct {
 	Unisolated          VersionList `json:"unisolated,omitzero"`
 	UnisolatedOnRequest VersionList `json:"unisolated_on_request,omitzero"`
 	// SharedByTenants are the newest and published versions with AWS Lambda's TenancyConfig, which nodes reject.
-	SharedByTenants VersionList `json:"shared_by_tenants,omitzero"`
-	// Restrictions is nil from releases without restrictions of nodes.
-	Restrictions *Restrictions `json:"restrictions,omitempty"`
+	SharedByTenants VersionList   `json:"shared_by_tenants,omitzero"`
+	Restrictions    *Restrictions `json:"restrictions,omitempty"`
 	// S3 has the newest and the published versions that have an S3 store and may run in the zone.
 	S3 []S3 `json:"s3,omitempty"`
 	// Pending are the functions that wait for their code to be copied to the site, at most MaxListed.
 	Pending []catalogcache.Pending `json:"pending,omitempty"`
-	// Capacity is nil from releases before 0.8.0, and if the leader did not reply.
+	// Capacity is nil if the leader did not reply.
 	Capacity *Capacity `json:"capacity,omitempty"`
-	// Secrets is nil from releases without secrets.
-	Secrets *Secrets `json:"secrets,omitempty"`
-	// Sources is nil from releases without sources.
-	Sources *Sources `json:"sources,omitempty"`
-	// Access is nil from releases without accounts.
-	Access *Access `json:"access,omitempty"`
+	Secrets  *Secrets  `json:"secrets,omitempty"`
+	Sources  *Sources  `json:"sources,omitempty"`
+	Access   *Access   `json:"access,omitempty"`
 	// Errors has the failed queries, by field name. "link" is that between a site and its hub.
 	Errors map[string]string `json:"errors,omitempty"`
 }
@@ -194,8 +190,6 @@ type Node struct {
 	HealthCheck *wire.HealthCheck `json:"checkup,omitempty"`
 	// Server is its model server, or nil.
 	Server *api.ModelServer `json:"server,omitempty"`
-	// Overbooks: it has usage-based accounting also for functions that need an accelerator.
-	Overbooks bool `json:"overbooks,omitempty"`
 	// Accelerator is its label.
 	Accelerator  string            `json:"accelerator,omitempty"`
 	Restrictions *api.Restrictions `json:"restrictions,omitempty"`

@@ -14,9 +14,8 @@ type Sources struct {
 	// Defined are the first MaxListed sources of the catalog, in all zones. More counts the rest.
 	Defined []Source `json:"defined,omitempty"`
 	More    int      `json:"more,omitempty"`
-	// Problems are those that the zone's leader reports. OldLeader means that its release has no sources.
-	Problems  []SourceProblem `json:"problems,omitempty"`
-	OldLeader bool            `json:"old_leader,omitempty"`
+	// Problems are those that the zone's leader reports.
+	Problems []SourceProblem `json:"problems,omitempty"`
 }
 
 // Source is a source of the catalog.

@@ -173,7 +173,7 @@ func (s *Servers) awaitReplicas(
 		}
 		reason := "the other replicas of " + damaged[i].Name + " have no leader or are not current"
 		if len(states) < len(cfg.Peers) {
-			reason += "; a server is down, or runs a release up to 0.6.0, which cannot tell"
+			reason += "; a server is down"
 		}
 		announce(reason)
 	}

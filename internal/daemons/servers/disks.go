@@ -85,7 +85,7 @@ func PollDisks(peers map[string]string, ports Ports, files ops.TLSFiles) (_ Disk
 	for i, name := range slices.Sorted(maps.Keys(peers)) {
 		polling.Go(func() {
 			for range tasks.Poll(ctx, pollInterval) {
-				disk := Disk{Machine: name} // releases up to 0.4.0 do not tell, and count as SpaceEnough
+				disk := Disk{Machine: name} // a server that does not tell counts as SpaceEnough
 				err := getJSON(ctx, h, "https://"+address(peers[name], ports.Etcd)+diskPath, &disk)
 				disk.Down = err != nil && !errors.Is(err, api.ErrNotFound)
 				mu.Lock()
@@ -102,7 +102,7 @@ func PollDisks(peers map[string]string, ports Ports, files ops.TLSFiles) (_ Disk
 	return disks, func() { cancel(); polling.Wait(); h.CloseIdleConnections() }, nil
 }
 
-// getJSON decodes a response into v. Any status but 200, such as the 404 of an older release, is api.ErrNotFound.
+// getJSON decodes a response into v. Any status but 200 is api.ErrNotFound.
 func getJSON(ctx context.Context, h *http.Client, url string, v any) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -21,8 +21,8 @@ import (
 //  1. Every server, at the hub and at a site, notes when the coordinators' leader has last announced itself to it.
 //  2. A site's server whose link has brought no announcement for leaderlessTimeout probes all addresses of the hub. It
 //     opens a connection to the port for links, and offers leaderProtocol in the TLS handshake (ALPN).
-//  3. A hub server accepts that protocol only if it has had an announcement within leaderTTL. Servers of 0.7.0 never
-//     do. The site then closes the connection.
+//  3. A hub server accepts that protocol only if it has had an announcement within leaderTTL. Otherwise
+//     the site closes the connection.
 //  4. If some server has accepted it and the site's own has not, the link moves. So it stays while the whole hub has
 //     no leader, and keeps carrying calls.
 //

@@ -20,21 +20,13 @@ const pageSize = 100;
  * @returns {Promise<any[]>}
  */
 export async function findFunctions(limit, filter = {}) {
-  const {search = "", app, after = "", function: names} = filter;
-  /** @param {any} f */
-  const matches = f => {
-    const id = `${f.tenant}/${f.name}`;
-    return [id, f.model ?? ""].some(text => text.toLowerCase().includes(search.toLowerCase())) &&
-      (!app || `${f.tenant}/${f.app}` === app) && (!names || names.includes(id) || names.includes(f.name));
-  };
+  const {after = ""} = filter;
   /** @param {number} [most] @returns {Promise<any[]>} */
   const read = most => api(`/functions${query({all: 1, limit: most, ...filter})}`).catch(error => {
     if (denied(error)) return api(`/functions${query({limit: most, ...filter, after: after.split("/").at(-1)})}`);
     throw error;
   });
-  let found = await read(limit);
-  if (found.length === limit && !found.every(matches)) found = await read(); // a gateway of 0.10.0 has no filters
-  return found.filter(matches).slice(0, limit).map(f => {
+  return (await read(limit)).map(f => {
     const id = `${f.tenant}/${f.name}`, model = f.model?.toLowerCase().replace(/:latest$/, "");
     return {...f, id, model, label: model ?? short(id), appID: f.app ? `${f.tenant}/${f.app}` : ""};
   });

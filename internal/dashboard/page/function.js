@@ -99,7 +99,7 @@ function one(root, id, minutes, stops) {
       part("Cold starts", later, () => starts(path, headers)),
       prediction,
       part("Versions", later, again => versions(path, headers, deployments, again))),
-    part("Recent logs", soon, () => logs(name, path, headers))];
+    part("Recent logs", soon, () => logs(name, headers))];
   }
 }
 
@@ -146,11 +146,8 @@ async function rollBack(path, headers, earlier, newest, again) {
   await again();
 }
 
-async function logs(name, path, headers) {
-  const lines = await api("/logs" + query({function: name, last: 20}), {headers}).then(page => page.lines, error => {
-    if (error.code !== "not_found") throw error;
-    return api(path + "/logs?last=20", {headers}); // a gateway of 0.4.0
-  });
+async function logs(name, headers) {
+  const {lines} = await api("/logs" + query({function: name, last: 20}), {headers});
   if (!lines?.length) {
     return el("p", {class: "quiet"}, "No logs: no recent call has printed anything, or its node has restarted.");
   }

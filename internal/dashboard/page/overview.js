@@ -93,7 +93,7 @@ async function backgroundFailures() {
       silent.length > 0 && el("span", {class: "quiet"}, `Without zone ${silent.join(", ")}: no response.`)];
   }, unknown("failed ticks"));
   const sources = allSources().then(all => {
-    if (!all?.length) return null;
+    if (!all.length) return null;
     const n = all.filter(s => problems(s).length).length;
     return counted(link("sources"), n, `${count(n, "source")} with a problem`);
   }, unknown("sources with a problem"));

@@ -15,7 +15,7 @@ export async function sandboxes(name, headers) {
     throw error;
   });
   if (!got) {
-    return el("p", {class: "quiet"}, "Unavailable: the gateway runs an older release, or the function was deleted.");
+    return el("p", {class: "quiet"}, "Unavailable: the function was deleted.");
   }
   const list = fixedTable("Sandboxes", columns, box => `${box.zone}/${box.node}`, got.sandboxes);
   list.classList.add("sandboxes");
@@ -24,7 +24,7 @@ export async function sandboxes(name, headers) {
       !got.missing.length && el("p", {class: "quiet"}, "None. A call starts one, and idle ones expire."),
     got.truncated && el("p", {class: "quiet"}, "There are more than can be listed."),
     got.missing.length > 0 &&
-      el("p", {class: "quiet"}, `Not included (no response, or an older release): ${got.missing.join(", ")}.`),
+      el("p", {class: "quiet"}, `Not included (no response): ${got.missing.join(", ")}.`),
   ];
 }
 

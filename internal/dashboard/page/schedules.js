@@ -105,7 +105,7 @@ function one(name, stops) {
   const about = live(stops, 2000, async reload => {
     /** @type {Schedule} */
     const s = await api(path);
-    const recent = s.recent ?? [s.running, s.last].filter(Boolean); // a gateway of 0.4.0 has only these
+    const recent = s.recent ?? [];
     ticks.update(recent);
     [history.hidden, empty.hidden, ticks.element.hidden] = [false, recent.length > 0, !recent.length];
     empty.textContent = whyNoTicks(s);

@@ -27,13 +27,8 @@ export function open(root, {name}) {
   return closer(stops);
 }
 
-/** @param {object} [headers] @returns {Promise<Source[] | null>} null from a gateway of 0.5.0 */
-export const allSources = headers => api("/sources", {headers}).then(list => list ?? [], error => {
-  if (error.code === "not_found") return null;
-  throw error;
-});
-
-const unsupported = () => el("p", {class: "quiet"}, "This gateway runs a release without sources.");
+/** @param {object} [headers] @returns {Promise<Source[]>} */
+export const allSources = headers => api("/sources", {headers}).then(list => list ?? []);
 
 /** @param {Source} s @returns {string[]} */
 export function problems(s) {
@@ -111,10 +106,9 @@ function all(stops) {
   ], r => `${r.source.name} ${r.zone}`, {href: r => link("sources", {name: r.source.name}), most: mostRows});
   list.element.hidden = true;
   const notes = live(stops, 5000, async () => {
-    const sources = await allSources(), rows = (sources ?? []).flatMap(rowsOf);
+    const sources = await allSources(), rows = sources.flatMap(rowsOf);
     list.element.hidden = !rows.length;
     list.update(rows);
-    if (!sources) return unsupported();
     if (!sources.length) {
       return el("p", {}, "This tenant has no sources. Add one to app.yaml, or run ",
         el("code", {}, "rubato source add NAME --broker BROKER --topic TOPIC --function FUNCTION"));
@@ -181,8 +175,7 @@ function zoneTable(zones, skip) {
 
 /** Lists the sources that call a function. @param {string} name of the function @param {object} headers */
 export async function sourcesOf(name, headers) {
-  const own = (await allSources(headers))?.filter(s => s.function.split(":")[0] === name);
-  if (!own) return unsupported();
+  const own = (await allSources(headers)).filter(s => s.function.split(":")[0] === name);
   if (!own.length) return el("p", {class: "quiet"}, "None. ", el("code", {}, "rubato source add"), " adds one.");
   return el("ul", {class: "plain spaced"}, own.map(s => el("li", {"data-key": s.name},
     el("b", {}, sourceLink(s)), " ", s.paused && [badge("paused", "warn"), " "], topics(s), ` at ${s.broker}`,

@@ -20,8 +20,6 @@ export const title = "Tenants";
 
 /** The rows of a page. */
 const pageSize = 200;
-/** The most tenants whose load a gateway of 0.10.0 lists, those with the most load first. */
-const mostLoads = 10_000;
 const allStates = ["active", "suspended", "deleting", "deleted"];
 
 /** @param {HTMLElement} root @param {{name?: string, search?: string, state?: string, offset?: string}} parameters */
@@ -73,12 +71,7 @@ async function readPage({search, state, offset}) {
   const states = state ? [state] : allStates.filter(s => s !== "deleted");
   const page = await api(
     `/tenants${query({limit: pageSize, accounts: true, search, state: states, offset: offset || ""})}`);
-  if (page.accounts) return {...page, rows: join(page.accounts, page.tenants)};
-  // A gateway of 0.10.0 has neither filters nor pages.
-  const [accounts, load] = await Promise.all([api("/accounts"), api(`/tenants?limit=${mostLoads}`)]);
-  const rest = join(accounts, load.tenants)
-    .filter(t => t.name.includes(search.toLowerCase()) && states.includes(t.state)).slice(offset);
-  return {rows: rest.slice(0, pageSize), more: Math.max(rest.length - pageSize, 0), missing: load.missing};
+  return {...page, rows: join(page.accounts, page.tenants)};
 }
 
 /**

@@ -23,7 +23,7 @@ export function versionErrors(a, aliases) {
     rows.length < all.length &&
       el("p", {class: "quiet"}, `Not listed: ${count(all.length - rows.length, "older version")}.`),
     calls > 0 && el("p", {class: "quiet"}, `Without a version: ${count(calls, "call")}, ${count(failures, "error")}. `,
-      "These reached no node, or a scheduler of an older release counted them."),
+      "These reached no node."),
   ];
 }
 

@@ -2,7 +2,6 @@ package manage
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"path"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/gateway"
-	"github.com/rubato-faas/rubato/zonesched/admin"
 )
 
 // Controller changes controls and rollouts of functions. Its methods return when Catalog has the change, some with
@@ -41,7 +39,7 @@ func (s *Functions) restart(r *http.Request, c gateway.Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.zones.await(r.Context(), revision, "keeps its sandboxes until its schedulers are upgraded"), nil
+	return s.zones.await(r.Context(), revision), nil
 }
 
 // setPrivate serves PUT and DELETE /v1/functions/{name}/private.
@@ -54,7 +52,7 @@ func (s *Functions) setPrivate(r *http.Request, c gateway.Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.zones.await(r.Context(), revision, "applies the change, but cannot confirm it"), nil
+	return s.zones.await(r.Context(), revision), nil
 }
 
 // setMark serves PUT and DELETE /v1/functions/{name}/KEY for the rows of setting.Marks.
@@ -66,20 +64,17 @@ func (s *Functions) setMark(r *http.Request, c gateway.Caller) (any, error) {
 	return nil, s.controller.SetMark(r.Context(), f.Tenant, f.Name, path.Base(r.URL.Path), r.Method == http.MethodPut, id)
 }
 
-// await waits briefly until all zones have a revision of the catalog. ifOld says what a zone of 0.5.0 does.
-func (z zones) await(ctx context.Context, revision uint64, ifOld string) rollout {
+// await waits briefly until all zones have a revision of the catalog.
+func (z zones) await(ctx context.Context, revision uint64) rollout {
 	out := rollout{Zones: []string{}}
 	all := z.all(ctx)
 	if all.Err != nil {
 		out.Warnings = []string{"the coordinator did not list the other zones, so they have not confirmed the change"}
 	}
 	for i, err := range z.admin.AwaitRevision(ctx, all.Names, revision) {
-		switch {
-		case err == nil:
+		if err == nil {
 			out.Zones = append(out.Zones, all.Names[i])
-		case errors.Is(err, admin.ErrOldLeader):
-			out.Warnings = append(out.Warnings, fmt.Sprintf("zone %s runs an older release: it %s", all.Names[i], ifOld))
-		default:
+		} else {
 			out.Warnings = append(out.Warnings,
 				fmt.Sprintf("zone %s has not confirmed the change, and applies it when it reconnects", all.Names[i]))
 		}

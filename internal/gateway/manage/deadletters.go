@@ -109,7 +109,7 @@ func (p firstLetters) Warnings(ctx context.Context) (warnings []string) {
 		warnings = append(warnings, "other places have dead letters, which --zone selects: "+gateway.ListNames(found))
 	}
 	if len(unknown) > 0 {
-		warnings = append(warnings, "these zones may have dead letters, but are offline or run an older release: "+
+		warnings = append(warnings, "these zones may have dead letters, but are offline: "+
 			gateway.ListNames(unknown))
 	}
 	return warnings

@@ -38,7 +38,7 @@ type deployment struct {
 	OwnerTags map[string]string `json:"owner_tags,omitempty"`
 	// Secrets replaces that of Extras, to tell an empty object from a missing one.
 	Secrets map[string]string `json:"secrets,omitzero"`
-	// Rollout is only in requests. It is no query parameter, since a gateway of 0.7.0 would ignore that.
+	// Rollout is only in requests.
 	Rollout *api.RolloutPlan `json:"rollout,omitempty"`
 }
 
@@ -116,7 +116,7 @@ func (s *Functions) put(r *http.Request, c gateway.Caller) (_ any, err error) {
 	if p.limit, err = limitParam(r); err != nil {
 		return nil, err
 	}
-	if p.known, p.stated, err = knownSettings(r); err != nil {
+	if p.known, err = knownSettings(r); err != nil {
 		return nil, err
 	}
 	if p.changeRequest, err = readChange(r, c); err != nil {
@@ -136,8 +136,7 @@ type putRequest struct {
 	check  checkMode
 	limit  *int
 	plan   *api.RolloutPlan
-	known  int  // log version of the newest settings that the sender knows
-	stated bool // it has said so itself
+	known  int // log version of the newest settings that the sender knows
 }
 
 // base returns the settings that the body is decoded over, and those of them that its sender cannot know.
@@ -225,9 +224,6 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	if err != nil {
 		return out, err
 	}
-	if !r.keep && !r.stated {
-		out.Warnings = append(out.Warnings, warnOfRemoved(s.log, &before, &f)...)
-	}
 	if needsMore && len(silent) > 0 && !r.check.on { // a start check reports its own outcome
 		out.Warnings = append(out.Warnings, "it was not checked whether a node can run the function: no reply in time from "+
 			strings.Join(silent, ", "))
@@ -266,10 +262,6 @@ func (s *Functions) edgeNotice(ctx context.Context, f *api.Function) []string {
 	}
 	notice := fmt.Sprintf("calls of %s that arrive at an edge site may run at the hub. If the function needs a device or "+
 		"data at its site, deploy it with --only-zone", f.Name)
-	if !s.finder.Published(f.ID()).Controls.EagerForwarding {
-		return []string{notice, "eager forwarding is off, because a coordinator is down or not upgraded. To turn it on " +
-			"later, deploy with --eager-forwarding"}
-	}
 	return []string{notice}
 }
 

@@ -94,7 +94,7 @@ func withIDs(functions []api.Function) iter.Seq2[string, *api.Function] {
 	}
 }
 
-// matching yields the functions that pass all filters of a query. The dashboard has the same rules, for older gateways.
+// matching yields the functions that pass all filters of a query.
 func matching(functions iter.Seq2[string, *api.Function], q url.Values) iter.Seq[listed] {
 	after, search := q.Get("after"), strings.ToLower(q.Get("search"))
 	appTenant, app, _ := strings.Cut(q.Get("app"), "/")

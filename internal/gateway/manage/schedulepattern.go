@@ -63,7 +63,7 @@ func (s *schedules) describeAll(r *api.Resource, zones []string, replies map[str
 	}
 	texts := map[string]string{
 		"failing": "it fails in %s",
-		"missing": "it is missing in %s, which may run release 0.7.0 or lack the function's code",
+		"missing": "it is missing in %s, which may lack the function's code",
 		"unknown": "its state is unknown in %s, where it may tick offline",
 	}
 	for _, state := range slices.Sorted(maps.Keys(texts)) {

@@ -134,12 +134,6 @@ func (s *sources) changed(r *http.Request, c gateway.Caller, warnings []string) 
 	}
 	v := s.await(r.Context(), found)
 	v.Warnings = slices.Concat(warnings, stateWarnings(&v))
-	for _, z := range v.Zones {
-		if z.State == api.SourceRunning && z.RetryFor == "" && found.Source.RetryFor != "" {
-			v.Warnings = append(v.Warnings,
-				fmt.Sprintf("zone %s retries for %s until its schedulers are upgraded", z.Zone, api.DefaultRetryFor))
-		}
-	}
 	return v, nil
 }
 

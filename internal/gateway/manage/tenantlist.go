@@ -17,7 +17,7 @@ import (
 // tenantPage is the response to GET /v1/tenants.
 type tenantPage struct {
 	admin.TenantsView
-	// Accounts are those of the listed tenants, with ?accounts=true. Without it, and from older gateways, it is nil.
+	// Accounts are those of the listed tenants, with ?accounts=true. Without it, it is nil.
 	Accounts []accountView `json:"accounts,omitzero"`
 }
 

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -34,8 +33,6 @@ type Deps struct {
 	// Objects is the store of this site, and ObjectsAt opens that of the hub.
 	Objects   objectstore.Store
 	ObjectsAt objectstore.Opener
-	// Unmetered counts the executions on nodes that report no usage. The keeper resets it.
-	Unmetered *atomic.Int64
 	// WarmMB returns the memory that api.Function.MinWarm holds now, by "tenant/name". It may be nil.
 	WarmMB func(context.Context) (map[string]int, error)
 	// Clock is hubclock.Clock.Now at an edge site, and otherwise nil.
@@ -156,7 +153,6 @@ func (k *Keeper) Receive(ctx context.Context, r meter.Report) (receipt meter.Rec
 func (k *Keeper) tick(ctx context.Context, now time.Time) error {
 	current, err := k.open(ctx, now, meter.MonthOf(now), true)
 	if err == nil {
-		current.AddUnmetered(k.Unmetered.Swap(0))
 		err = k.countWarm(ctx, time.Now(), current)
 	}
 	for month, b := range k.books {

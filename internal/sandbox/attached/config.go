@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 )
 
 // Config names a model server. The zero value attaches none.
@@ -106,7 +107,7 @@ func (c Config) key() (string, error) {
 		}
 		key, setting = string(b), "api_key_file"
 	}
-	key = strings.TrimSpace(strings.TrimPrefix(key, "\uFEFF"))
+	key = strings.TrimSpace(string(bom.Decode([]byte(key))))
 	if key == "" && c.APIKeyFile != "" || strings.ContainsFunc(key, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "", fmt.Errorf("%s: want only the key: one word of ASCII characters", setting)
 	}

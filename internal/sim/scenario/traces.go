@@ -19,6 +19,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/base/bom"
 	"github.com/rubato-faas/rubato/internal/base/stats"
 	"github.com/rubato-faas/rubato/internal/sim"
 )
@@ -270,7 +271,7 @@ func newTable(name string, r io.Reader, need ...string) (*table, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	text := bufio.NewReaderSize(decodeText(bufio.NewReader(src)), 1<<16)
+	text := bufio.NewReaderSize(bom.NewReader(src), 1<<16)
 	t := &table{src: &cappedReader{r: text, left: MaxTraceBytes, row: maxTraceRow}, cols: map[string]int{}, name: name}
 	t.r = csv.NewReader(t.src)
 	t.r.ReuseRecord, t.r.FieldsPerRecord = true, -1

@@ -59,7 +59,7 @@ type Link struct {
 	offset                 minimum
 	lastWaitMs, meanWaitMs float64
 
-	// acks: the other zone has sent a receipt. Releases before 0.6.0 send none, so only their responses measure the
+	// acks: the other zone has sent a receipt. Until then, only its responses measure the
 	// link, and there is no window.
 	acks      bool
 	unacked   []*Transfer // oldest first

@@ -72,11 +72,6 @@ func (d Deployer) ChangeAccess(ctx context.Context, kind api.ResourceKind, tenan
 			return r, err
 		}
 		stampAfter(&r, &old, time.Now())
-		if check := d.cache.deps.MayRestrict; check != nil && restricts(old.Account, r.Account) {
-			if err := check(ctx); err != nil {
-				return old, err
-			}
-		}
 		_, err = d.change(ctx, catalog.Command{Kind: catalog.SetAccess, RequestID: requestID, Tenant: tenant, Resource: &r})
 		if !errors.Is(err, api.ErrPrecondition) {
 			break

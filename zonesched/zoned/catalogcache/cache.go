@@ -56,8 +56,6 @@ type Deps struct {
 	Sign func(message []byte) ([]byte, error)
 	// HubTime gets the coordinator's clock after each pull. It may be nil.
 	HubTime func(time.Time)
-	// MayRestrict says why an account cannot be restricted now. It may be nil.
-	MayRestrict func(ctx context.Context) error
 }
 
 const (

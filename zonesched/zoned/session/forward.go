@@ -93,10 +93,7 @@ func (f *Forwarder) Abandon() {
 	}
 }
 
-// AskHeld asks another zone which calls of this zone it has.
-func (f *Forwarder) AskHeld(zone string, epoch api.Epoch) { f.AskHeldAt(time.Time{}, zone, epoch) }
-
-// AskHeldAt is AskHeld at a later time.
+// AskHeldAt asks another zone which calls of this zone it has, but not before a time.
 func (f *Forwarder) AskHeldAt(at time.Time, zone string, epoch api.Epoch) {
 	f.env.Tasks.Go(func() {
 		if !tasks.Sleep(f.env.Tasks.Ctx, time.Until(at)) {

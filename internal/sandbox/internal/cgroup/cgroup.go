@@ -77,9 +77,8 @@ func (p *Parent) Clean() error {
 	var errs []error
 	for _, dir := range p.location.dirs() {
 		old, err := filepath.Glob(filepath.Join(dir, sharedGroup, p.prefix+"*"))
-		legacy, legacyErr := p.legacyGroups(dir)
-		errs = append(errs, err, legacyErr)
-		for _, o := range append(old, legacy...) {
+		errs = append(errs, err)
+		for _, o := range old {
 			errs = append(errs, destroy(o))
 		}
 		removeShared(dir)

@@ -35,7 +35,7 @@ type form uint8
 
 const (
 	formPlain form = iota // the payload is the body of a POST to "/"
-	formEvent             // an AWS HTTP event: from asynchronous and keyed calls, and from older releases
+	formEvent             // an AWS HTTP event: from asynchronous and keyed calls
 	formHTTP              // sandbox.Call.HTTP
 )
 
@@ -134,7 +134,7 @@ func (e *event) apply(r *http.Request) (body []byte, err error) {
 	}
 	r.URL.Path, r.URL.RawPath, r.URL.RawQuery = path, e.RawPath, e.RawQuery
 	for k, v := range e.Headers {
-		if !api.IsReservedHeader(k) { // older gateways pass them on
+		if !api.IsReservedHeader(k) { // a stored call may have them
 			r.Header.Set(k, v)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
 
-// Replicas of earlier releases do not read the newest version of the log: see catalog.LogVersion.
+// Replicas of the previous release may not read the newest version of the log: see catalog.LogVersion.
 
 // MayWrite fails if a replica may not read entries of this version: it would stop at the first one. When the log has
 // one already, all replicas have been upgraded before, and nobody is asked. So a replica that is down matters only

@@ -8,12 +8,6 @@ import (
 	"github.com/rubato-faas/rubato/api"
 )
 
-// retiredCounters are always 0. They are in ZoneView for programs written against 0.2.0.
-type retiredCounters struct{ Scouted, ShadowSlots, RuleDropped, RuleRestored uint64 }
-
-// RetiredResort is the constant value of ZoneView.Resort, for the same programs.
-const RetiredResort = `{"fallback":false,"by_rule":0,"by_fallback":0,"loss":0,"doubt":-1,"share":1}`
-
 // isUnknownQuery reports whether err is the reply of a leader whose release does not know a query.
 func isUnknownQuery(err error) bool {
 	return errors.Is(err, api.ErrInvalid) && strings.Contains(err.Error(), "unknown query")

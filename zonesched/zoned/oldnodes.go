@@ -12,8 +12,5 @@ func (s *scheduler) rejectNode(hb *wire.Heartbeat) {
 	s.rejections.Do(func() {
 		s.deps.Log.Error("node rejected", "err", wire.TooOldError(fmt.Sprintf("node %.80s", hb.Node)))
 	})
-	if hb.HealthCheck == nil {
-		hb.HealthCheck = &wire.HealthCheck{}
-	}
 	hb.Draining, hb.HealthCheck.Remarks = true, []wire.Remark{wire.TooOldRemark("")}
 }

@@ -5,8 +5,8 @@ import "fmt"
 // maxReported is how many functions the watcher remembers to have reported. After that it reports all again.
 const maxReported = 1000
 
-// reportExcess reports a function that uses more memory than it declares. Only functions that release 9486494 deployed
-// can do so: they lack HoldMemory. The function's log gets a line for each sandbox, the node's log one in all.
+// reportExcess reports a function that uses more memory than it declares. Only functions that were stored
+// without HoldMemory can do so. The function's log gets a line for each sandbox, the node's log one in all.
 func (b *box) reportExcess(used int64) {
 	if b.excessReported {
 		return
