@@ -754,8 +754,7 @@ paths:
         - name: search
           in: query
           description: >-
-            Only functions whose TENANT/NAME or model contains this text, in any case. Gateways up to 0.10.0
-            ignore this parameter and the following ones.
+            Only functions whose TENANT/NAME or model contains this text, in any case.
           schema: {type: string}
         - name: app
           in: query
@@ -1069,7 +1068,7 @@ paths:
       operationId: putEagerForwarding
       tags: [Functions]
       summary: Let edge zones forward calls for speed from the second call on
-      description: New functions have this setting. Those that were first deployed with 0.7.0 or earlier lack it.
+      description: New functions have this setting. Stored ones can lack it.
       responses:
         '204': {description: The change is stored.}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1094,7 +1093,7 @@ paths:
       operationId: putFinishAbandoned
       tags: [Functions]
       summary: Let a handler's call continue after its caller gives up
-      description: New functions have this setting. Those that were first deployed with 0.8.0 or earlier lack it.
+      description: New functions have this setting. Stored ones can lack it.
       responses:
         '204': {description: The change is stored.}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1118,7 +1117,7 @@ paths:
       operationId: putForwardFirstCalls
       tags: [Functions]
       summary: Let a site's first call go to a faster zone where it has worked
-      description: New functions have this setting. Those that were first deployed with 0.8.0 or earlier lack it.
+      description: New functions have this setting. Stored ones can lack it.
       responses:
         '204': {description: The change is stored.}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1373,7 +1372,7 @@ paths:
           in: query
           description: >-
             Only entries that changed within so many milliseconds. For polling: it needs no common
-            clock. Nodes of 0.4.0 ignore it.
+            clock.
           schema: {type: integer, format: int64, minimum: 0}
         - name: last
           in: query
@@ -2303,7 +2302,6 @@ paths:
       parameters:
         - name: limit
           in: query
-          description: Gateways up to 0.10.0 accept at most 10,000, and ignore the other parameters.
           schema: {type: integer, minimum: 1, default: 100}
         - name: offset
           in: query
@@ -2619,7 +2617,7 @@ paths:
         - name: kind
           in: path
           required: true
-          schema: {type: string, enum: [cpu, block, mutex, heap, allocs, goroutine]}
+          schema: {type: string, enum: [cpu, block, mutex, heap, allocs, goroutine, goroutineleak]}
         - name: seconds
           in: query
           description: For `cpu`, `block` and `mutex`.
@@ -3203,10 +3201,10 @@ components:
         http: {$ref: '#/components/schemas/HTTP'}
         isolated:
           type: boolean
-          description: Set by the coordinators for process functions, except during some upgrades. Read it to check.
+          description: Set by the coordinators for process functions. Stored versions can lack it.
         hold_memory:
           type: boolean
-          description: Set by the coordinators for process functions, except during some upgrades. Read it to check.
+          description: Set by the coordinators for process functions. Stored versions can lack it.
         named:
           type: array
           items: {type: string}
@@ -3223,8 +3221,8 @@ components:
           type: integer
           format: int64
           description: >-
-            Unix time of the deployment. Missing if the request had an `Idempotency-Key`, or went to a
-            gateway of 0.4.0 or older. Ignored in requests.
+            Unix time of the deployment. Missing if the request had an `Idempotency-Key`, and in
+            some stored versions. Ignored in requests.
         aws_settings:
           type: object
           additionalProperties: {type: string}
@@ -3256,7 +3254,7 @@ components:
               interpreters:
                 type: object
                 additionalProperties: {type: string}
-                description: Versions by interpreter, such as `3.12` or `22`; empty for nodes of 0.4.0.
+                description: Versions by interpreter, such as `3.12` or `22`.
         silent: {type: array, items: {type: string}, description: Zones that did not reply.}
     Web:
       description: Makes the function a web server.
@@ -3345,7 +3343,7 @@ components:
       properties:
         zone: {type: string}
         scheduler: {type: string, description: Absent if the whole zone does not reply.}
-        state: {type: string, enum: [saved, pending, silent, older, diverged, offline, forgotten]}
+        state: {type: string, enum: [saved, pending, silent, diverged, offline, forgotten]}
         held:
           type: array
           items: {type: string}
@@ -3687,7 +3685,7 @@ components:
       properties:
         records: {type: array, items: {$ref: '#/components/schemas/AuditRecord'}}
         next: {type: string, description: The `before` of the next page. The last page has none.}
-        'off': {type: string, description: 'Why changes are not being recorded, during an upgrade.'}
+        'off': {type: string, deprecated: true, description: Never sent by this release.}
     AuditRecord:
       description: A change. Its time and its revision identify it.
       type: object
@@ -3852,7 +3850,7 @@ components:
         running: {type: boolean, description: The call has not completed.}
     LogPage:
       type: object
-      required: [lines, truncated, missing, outdated]
+      required: [lines, truncated, missing]
       properties:
         lines: {type: array, items: {$ref: '#/components/schemas/LogLine'}, description: Newest last.}
         truncated: {type: boolean, description: Older entries match too.}
@@ -3862,10 +3860,7 @@ components:
           description: >-
             What did not reply: `ZONE`, `ZONE/NODE`, and `coordinator` if the other zones are not
             known.
-        outdated:
-          type: array
-          items: {type: string}
-          description: Zones whose leader runs 0.4.0. Only their own gateways have their output.
+        outdated: {type: array, items: {type: string}, deprecated: true, description: Always empty.}
     FunctionUse:
       description: Measured resource usage of the newest version. 0 means unknown.
       type: object
@@ -3934,7 +3929,7 @@ components:
         p99_ms: {type: number}
     Coverage:
       type: object
-      required: [missing, outdated]
+      required: [missing]
       properties:
         missing:
           type: array
@@ -3968,8 +3963,8 @@ components:
               type: array
               items: {$ref: '#/components/schemas/VersionStats'}
               description: >-
-                Only with the parameter `function`. Omits calls that reached no node, those that a
-                scheduler of 0.5.0 counted, and those beyond 16 versions in a minute.
+                Only with the parameter `function`. Omits calls that reached no node, and those
+                beyond 16 versions in a minute.
             zones:
               type: array
               description: By the zone whose gateway received the call.
@@ -4041,7 +4036,7 @@ components:
           type: array
           items: {type: string}
           description: >-
-            Each `ZONE` or `ZONE/NODE` that did not reply or runs 0.5.0, and `coordinator` if the
+            Each `ZONE` or `ZONE/NODE` that did not reply, and `coordinator` if the
             other zones are not known.
     Sandbox:
       type: object
@@ -4680,7 +4675,7 @@ components:
       allOf:
         - $ref: '#/components/schemas/Policy'
         - type: object
-          required: [tier, region, leader, epoch, leaders, guard, trust, resort, load, used, shares, counters, settings]
+          required: [tier, region, leader, epoch, leaders, guard, trust, load, used, shares, counters, settings]
           properties:
             tier: {type: string, enum: [edge, core]}
             region: {type: string}
@@ -4698,7 +4693,7 @@ components:
               type: object
               additionalProperties: true
               deprecated: true
-              description: Constant; kept for older clients.
+              description: Constant.
             load: {$ref: '#/components/schemas/Load'}
             used: {$ref: '#/components/schemas/Used'}
             shares: {type: [array, 'null'], items: {$ref: '#/components/schemas/Share'}}
@@ -4834,10 +4829,6 @@ components:
           items: {type: integer, format: int64}
           description: Dispatches by source of the prediction.
         Clauses: {type: array, items: {type: integer, format: int64}, description: Decisions by clause.}
-        Scouted: {type: integer, format: int64, deprecated: true, description: Always 0.}
-        ShadowSlots: {type: integer, format: int64, deprecated: true, description: Always 0.}
-        RuleDropped: {type: integer, format: int64, deprecated: true, description: Always 0.}
-        RuleRestored: {type: integer, format: int64, deprecated: true, description: Always 0.}
     Model:
       description: A scheduler's run time model.
       type: object
@@ -4936,7 +4927,6 @@ components:
         joined: {type: boolean, description: It is at a joined site.}
         health:
           type: object
-          description: Missing up to 0.7.0.
           properties:
             revision: {type: integer, format: int64}
             calls: {type: integer, format: int64}
@@ -4953,7 +4943,7 @@ components:
               worked: {type: boolean, description: This version has succeeded there before.}
               local: {type: boolean, description: 'It has worked, and works in another zone now.'}
         home_zones: {type: boolean, description: Its leader has that setting on.}
-        leader: {type: string, description: The scheduler that leads it. Missing up to 0.8.0.}
+        leader: {type: string, description: The scheduler that leads it.}
         release: {type: string, description: That of its leader.}
         input_sites: {type: array, items: {type: string}, description: Sites with inputs of recent calls.}
         drained: {type: boolean}
@@ -4979,7 +4969,6 @@ components:
         pins: {type: array, items: {type: string}, description: Other zones that functions are pinned to.}
         speeds: {type: array, items: {$ref: '#/components/schemas/ZoneSpeed'}}
         probing: {type: boolean, description: The zone has calls long enough to measure other zones.}
-        fallback_decides: {type: boolean, deprecated: true, description: Never sent.}
     ClassLoad:
       description: The load of a function or class.
       type: object
@@ -5310,7 +5299,6 @@ components:
         failing: {$ref: '#/components/schemas/Failing'}
         server: {$ref: '#/components/schemas/ModelServer'}
         accelerator: {type: string}
-        overbooks: {type: boolean, description: Its usage-based accounting also covers its accelerator.}
         restrictions: {$ref: '#/components/schemas/Restrictions'}
         gvisor: {type: boolean}
         checkup: {$ref: '#/components/schemas/HealthCheck'}
@@ -5368,7 +5356,7 @@ components:
         schedulers:
           type: array
           items: {$ref: '#/components/schemas/SchedulerReach'}
-          description: Those of all zones that are `older` or `diverged`, or have `held`.
+          description: Those of all zones that are `diverged`, or have `held`.
         risky_rules:
           type: object
           additionalProperties: {type: array, items: {type: string}}
@@ -5380,7 +5368,6 @@ components:
         defined: {type: array, items: {$ref: '#/components/schemas/SourcePlacement'}, maxItems: 1000}
         more: {type: integer, description: Sources that `defined` leaves out.}
         problems: {type: array, items: {$ref: '#/components/schemas/SourceProblem'}, maxItems: 100}
-        old_leader: {type: boolean, description: The zone's leader runs a release without sources.}
     SourcePlacement:
       description: A source of the catalog.
       type: object

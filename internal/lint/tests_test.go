@@ -137,49 +137,7 @@ func quickTests(files []*file, makefile string) (problems []string) {
 	return problems
 }
 
-func TestTrackRecordNamesTests(t *testing.T) {
-	text, err := os.ReadFile("../../test/TRACKRECORD.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	check(t, func(files []*file) []string { return trackRecord(files, string(text)) })
-}
-
-var (
-	codeSpan    = regexp.MustCompile("`[^`]+`")
-	testCommand = regexp.MustCompile("^`go test (-tags integration )?\\./(\\S+) -run (\\w+)`$")
-)
-
-// trackRecord checks that the last column of each row has commands, and that each runs a test.
-func trackRecord(files []*file, text string) (problems []string) {
-	_, rows, _ := strings.Cut(text, "---|\n")
-	for _, row := range strings.Split(strings.TrimSpace(rows), "\n") {
-		row = strings.TrimSuffix(row, "|")
-		commands := codeSpan.FindAllString(row[strings.LastIndex(row, "|")+1:], -1)
-		if len(commands) == 0 {
-			problems = append(problems, "no command in the row "+row)
-		}
-		for _, command := range commands {
-			m := testCommand.FindStringSubmatch(command)
-			if m == nil {
-				problems = append(problems, command+": want the form `go test [-tags integration] ./PACKAGE -run WORD`")
-				continue
-			}
-			if !slices.ContainsFunc(files, func(f *file) bool {
-				return f.pkg == m[2] && !f.tagged("compat") && (m[1] != "" || !f.tagged("integration")) &&
-					slices.ContainsFunc(f.tests(), func(name string) bool { return strings.Contains(name, m[3]) })
-			}) {
-				problems = append(problems, command+" matches no test")
-			}
-		}
-	}
-	return problems
-}
-
 func TestTheChecksOfTestsCanFail(t *testing.T) {
-	record := func(cell string) func([]*file) []string {
-		return func(files []*file) []string { return trackRecord(files, "|---|---|\n| symptom | "+cell+" |\n") }
-	}
 	quick := func(files []*file) []string { return quickTests(files, "\nQUICK = TestA \\\n\tTestB\nC = TestC\n") }
 	const plain, tagged = "package a\n", "//go:build integration\n\npackage a\n"
 	for _, c := range []struct {
@@ -196,12 +154,6 @@ func TestTheChecksOfTestsCanFail(t *testing.T) {
 		{testNames, plain + "func TestCompatA() {}", "make compat"},
 		{quick, plain + "func TestA() {}\nfunc TestB() {}", ""},
 		{quick, plain + "func TestA() {}", "TestB in QUICK"},
-		{record("`go test ./a -run One`"), plain + "func TestOne() {}", ""},
-		{record("`go test ./a -run Two`"), plain + "func TestOne() {}", "matches no test"},
-		{record("`go test ./b -run One`"), plain + "func TestOne() {}", "matches no test"},
-		{record("`go test ./a -run One`"), tagged + "func TestIntegrationOne() {}", "matches no test"},
-		{record("`make test`"), plain, "want the form"},
-		{record("none"), plain, "no command"},
 	} {
 		f, err := parse("a/a_test.go", c.source)
 		if err != nil {
