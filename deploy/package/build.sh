@@ -4,7 +4,7 @@
 #   VERSION  replaces what version.sh prints
 #   ARCHES   architectures, as Go names them
 #   KINDS    of packages
-#   NODEJS   the major version of Node.js in the image with runtimes
+#   NODEJS   the major version of Node.js in the image with runtimes (default 26)
 #   COMMIT   what "rubato version" shows
 set -eu
 out=${1:?usage: build.sh OUTDIR}

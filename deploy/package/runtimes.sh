@@ -37,8 +37,7 @@ root=$dir/$arch
 
 find "$root/usr/share/doc" -type f ! -name copyright -delete
 
-# Deployed functions can have add-ons that were compiled for Node.js 22, and an upgrade must not break them.
-NODEJS=${NODEJS:-22} sh "$(dirname "$0")/nodejs.sh" "$arch" "$root"
+sh "$(dirname "$0")/nodejs.sh" "$arch" "$root"
 # Nodes install and compile nothing.
 rm "$root"/usr/bin/np[mx]
 node=$root/usr/local/lib/nodejs
