@@ -24,6 +24,7 @@ module "settings" {
   callers  = concat([for network in local.networks : "${network}.0.0/16"], var.callers)
   settings = { by_use = true, peers = true } # usage-based accounting; nodes fetch code from each other
   package  = var.package
+  nodejs   = var.nodejs
 
   cluster_networks = [for network in local.networks : "${network}.0.0/16"]
 }

@@ -3,6 +3,11 @@ variable "package" {
   type        = object({ url = string, sha256 = string })
 }
 
+variable "nodejs" {
+  description = "Node.js of the nodes: 26 for a new cluster, or \"distribution\" for Amazon Linux's package."
+  type        = string
+}
+
 variable "callers" {
   description = "Networks from which functions may be called, besides the machines of the cluster."
   type        = list(string)

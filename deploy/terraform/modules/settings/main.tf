@@ -115,9 +115,42 @@ locals {
     package = var.package
   }
 
+  # Any change to these commands, even to a comment, replaces the nodes of the pools that use them.
+  nodejs            = coalesce(var.nodejs, "26")
+  from_nodejs_org   = <<-X
+    if command -v apt-get; then
+      apt-get update
+      DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends python3 libatomic1
+    else
+      dnf install -y python3 libatomic
+    fi
+    dir=$(mktemp -d)
+    trap 'rm -rf "$dir"' EXIT
+    cd "$dir"
+    release=https://nodejs.org/dist/latest-v${local.nodejs}.x
+    arch=$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
+    curl -fsSLO "$release/SHASUMS256.txt"
+    archive=$(grep -o "node-v[0-9.]*-linux-$arch.tar.gz$" SHASUMS256.txt)
+    curl -fsSLO "$release/$archive"
+    sha256sum --check --ignore-missing SHASUMS256.txt
+    tar -xzf "$archive" --strip-components 1
+    install bin/node /usr/local/bin/node
+  X
+  from_distribution = <<-X
+    if command -v apt-get; then
+      apt-get update
+      DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends python3 nodejs
+    else
+      # Amazon Linux has the version in the package's name.
+      dnf install -y python3 nodejs22 || dnf install -y python3 nodejs
+      command -v node || ln -s /usr/bin/node-22 /usr/local/bin/node
+    fi
+  X
+  interpreters      = local.nodejs == "distribution" ? local.from_distribution : local.from_nodejs_org
+
   # What nodes install before Rubato starts.
   installers = { for name, commands in {
-    interpreters = var.install_interpreters
+    interpreters = var.install_interpreters != null ? var.install_interpreters : local.interpreters
     gvisor       = local.gvisor ? var.install_gvisor : ""
   } : name => commands if commands != "" }
 }

@@ -176,20 +176,32 @@ variable "data_disk" {
   default     = "/dev/sdf"
 }
 
-variable "install_interpreters" {
-  description = "Shell commands that install python3 and node on machines that run functions; empty installs none."
+variable "nodejs" {
+  description = "Node.js of the nodes: a major version from nodejs.org, or \"distribution\". Without pools, null is 26."
   type        = string
-  nullable    = false
-  default     = <<-X
-    if command -v apt-get; then
-      apt-get update
-      DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends python3 nodejs
-    else
-      # Amazon Linux has the version in the package's name.
-      dnf install -y python3 nodejs22 || dnf install -y python3 nodejs
-      command -v node || ln -s /usr/bin/node-22 /usr/local/bin/node
-    fi
-  X
+  default     = null
+
+  validation {
+    condition     = var.nodejs == null || can(regex("^([0-9]{2}|distribution)$", var.nodejs))
+    error_message = "nodejs must be a major version, such as 26, or \"distribution\"."
+  }
+  # A pool replaces its nodes when its cloud-init changes, and this module cannot tell a new pool from a running one.
+  validation {
+    condition = (
+      var.nodejs != null || var.install_interpreters != null || length(var.pools) == 0 || var.package == null
+    )
+    error_message = <<-X
+      Pools need the input nodejs. Set it to 26 for a new cluster.
+      For a running cluster, "distribution" keeps its Node.js. Another value
+      replaces the nodes of all pools, and can break compiled add-ons.
+    X
+  }
+}
+
+variable "install_interpreters" {
+  description = "Shell commands that install python3 and node on nodes; null follows nodejs, and empty installs none."
+  type        = string
+  default     = null
 }
 
 variable "untrusted_tenants" {

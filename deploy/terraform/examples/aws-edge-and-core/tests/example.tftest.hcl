@@ -12,6 +12,7 @@ mock_provider "aws" {
 run "example" {
   variables {
     package = { url = "https://example.com/rubato.rpm", sha256 = sha256("") }
+    nodejs  = 26
   }
 
   assert {

@@ -15,6 +15,7 @@ run "settings" {
     pools   = { edge = ["10.0.0.0/24"] }
     callers = ["10.7.0.0/16"]
     package = { url = "https://example.com/rubato.rpm", sha256 = sha256("") }
+    nodejs  = 26
   }
 }
 

@@ -13,6 +13,7 @@ variables {
   monitoring = ["10.3.0.1/32"]
   settings   = { log = { level = "debug" } }
   package    = { url = "https://example.com/rubato.rpm", sha256 = sha256("") }
+  nodejs     = 26
 }
 
 run "site_yaml" {
@@ -130,6 +131,57 @@ run "cloud_init" {
   assert {
     condition     = length(output.machines.a.cloud_init) < 16000
     error_message = "AWS takes at most 16 KiB."
+  }
+}
+
+run "nodejs_is_26_by_default" {
+  command = plan
+  variables {
+    nodejs = null
+    pools  = {}
+  }
+  assert {
+    condition     = strcontains(output.machines.a.cloud_init, "/latest-v26.x")
+    error_message = output.machines.a.cloud_init
+  }
+}
+
+run "pools_need_nodejs" {
+  command = plan
+  variables {
+    nodejs = null
+  }
+  expect_failures = [var.nodejs]
+}
+
+run "nodejs_is_a_major_version" {
+  command = plan
+  variables {
+    nodejs = "26.1"
+  }
+  expect_failures = [var.nodejs]
+}
+
+run "own_interpreters_need_no_nodejs" {
+  command = plan
+  variables {
+    nodejs               = null
+    install_interpreters = ""
+  }
+  assert {
+    condition     = !strcontains(output.pools.core.cloud_init, "rubato-interpreters")
+    error_message = output.pools.core.cloud_init
+  }
+}
+
+run "running_pools_keep_their_nodejs" {
+  command = plan
+  variables {
+    nodejs = "distribution"
+  }
+  assert {
+    condition     = sha1(local.installers.interpreters) == "5e9dbf1471a20e624cdd18dbc68132ec27fcc2cc"
+    error_message = "Other commands would replace the nodes of running pools."
   }
 }
 
