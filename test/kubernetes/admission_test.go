@@ -102,6 +102,13 @@ func checkAdmission(t *testing.T, c *kubetest.ControlPlane, userNamespacesLevel 
 	}
 }
 
+func TestCompatPoolsNeedAProfile(t *testing.T) {
+	_, err := run("", "helm", "template", "rubato", chart, "--set=image=rubato")
+	if want := "pool default: set poolDefaults.profile"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
+
 func TestCompatValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"pools: {a: {profile: root}}": "profile", "pools: {A_B: {}}": "A_B", "servers: {replicas: 5}": "replicas",

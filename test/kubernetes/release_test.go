@@ -196,6 +196,7 @@ func (r *release) openStreamDelaysNoShutdown() {
 
 func TestCompatProfilesAndEdgeSite(t *testing.T) {
 	r := install(t, `
+poolDefaults: {profile: landlock}
 pools:
   default: {replicas: 1, tags: [landlock]}
   userns: {profile: userNamespaces, tags: [userns]}
