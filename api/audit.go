@@ -67,6 +67,4 @@ type AuditPage struct {
 	Records []AuditRecord `json:"records"`
 	// Next is AuditQuery.Before for the older records, or empty if there are none.
 	Next string `json:"next,omitempty"`
-	// Off, unless empty, says why changes are not being recorded.
-	Off string `json:"off,omitempty"`
 }

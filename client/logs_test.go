@@ -1,10 +1,6 @@
 package client
 
 import (
-	"context"
-	"encoding/json"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"testing"
 	"time"
@@ -69,31 +65,5 @@ func TestFollowerLooksBackOverOutages(t *testing.T) {
 		if got, want := f.window(at(100)), at(100).Sub(at(step.wantFrom))+followSlack; got != want {
 			t.Errorf("%s: window %v, want %v", step.name, got, want)
 		}
-	}
-}
-
-// A gateway of 0.4.0 has only the route of one function.
-func TestFollowLogsOfAnOldGateway(t *testing.T) {
-	t.Parallel()
-	mux := http.NewServeMux()
-	mux.HandleFunc("/v1/functions/f/logs", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode([]wire.LogLine{{ID: "a", Text: "other"}, {ID: "b", Text: "wanted"}})
-	})
-	gateway := httptest.NewServer(mux)
-	defer gateway.Close()
-	c, err := New([]string{gateway.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var got wire.LogPage
-	err = c.FollowLogs(ctx, LogQuery{Functions: []string{"f"}, Call: "b"}, func(page wire.LogPage) error {
-		got = page
-		cancel()
-		return nil
-	})
-	if err != nil || !slices.Equal(logTexts(&got), []string{"wanted"}) || len(got.Outdated) != 1 {
-		t.Errorf("%+v, %v", got, err)
 	}
 }

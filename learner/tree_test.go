@@ -161,13 +161,12 @@ func allocated(f func()) uint64 {
 }
 
 func FuzzDecodeTree(f *testing.F) {
-	for _, b := range [][]byte{EncodeTree(smallTree(f)), readFormerTree(f).Bytes} {
-		f.Add(b)
-		for i := 0; i < len(b); i += 5 {
-			c := bytes.Clone(b)
-			c[i] ^= 0x55
-			f.Add(c)
-		}
+	b := EncodeTree(smallTree(f))
+	f.Add(b)
+	for i := 0; i < len(b); i += 5 {
+		c := bytes.Clone(b)
+		c[i] ^= 0x55
+		f.Add(c)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var tr *Tree
@@ -200,7 +199,6 @@ func FuzzDecodeManifest(f *testing.F) {
 	m = MergePool(m, []Update{{Zone: "b", Card: Scorecard{Seq: 1, Scores: []Score{{digestOf(1), 3}}}}}, 8)
 	b, _ := EncodeManifest(m)
 	f.Add(b)
-	f.Add(readHex(f, "manifest-1.hex"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m, err := DecodeManifest(b)
 		if err != nil {
@@ -218,7 +216,6 @@ func FuzzDecodeScorecard(f *testing.F) {
 		Zone: "a", Seq: 3, Samples: 60, Scores: []Score{{digestOf(1), 3}, {digestOf(2), 250}},
 	})
 	f.Add(b)
-	f.Add(readHex(f, "scorecard-1.hex"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		c, err := DecodeScorecard(b)
 		if err != nil {
@@ -231,8 +228,7 @@ func FuzzDecodeScorecard(f *testing.F) {
 }
 
 func FuzzRestore(f *testing.F) {
-	former := readFormerCheckpoint(f, "checkpoint-2.json")
-	cfg := former.Config
+	cfg := Config{Seed: 1, Zone: "edge-1", Window: 128, Trees: 4, ResidualTrees: 2, Pick: 4, Regrow: 48, MinForest: 20}
 	l, _ := New(cfg)
 	w := newWorld(1, 2)
 	for range 60 {
@@ -243,13 +239,11 @@ func FuzzRestore(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	for _, b := range [][]byte{b, former.Checkpoint, readFormerCheckpoint(f, "checkpoint-2-single.json").Checkpoint} {
-		f.Add(b)
-		for i := 0; i < len(b); i += len(b) / 40 {
-			c := bytes.Clone(b)
-			c[i] ^= 0x41
-			f.Add(c)
-		}
+	f.Add(b)
+	for i := 0; i < len(b); i += len(b) / 40 {
+		c := bytes.Clone(b)
+		c[i] ^= 0x41
+		f.Add(c)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		l, err := Restore(cfg, b)

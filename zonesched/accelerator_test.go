@@ -10,9 +10,9 @@ import (
 )
 
 // gpuNode has one slot, and the equal functions f and other. f's calls were measured to use hardly any CPU.
-func gpuNode(t *testing.T, limited bool, concurrency int) *wired {
+func gpuNode(t *testing.T, concurrency int) *wired {
 	w := newWired(t, 1, 4, func(f *api.Function) { f.Concurrency, f.Needs.Accelerator = concurrency, "gpu" },
-		func(c *nodeagent.Config) { c.Slots, c.Accelerator, c.LimitAccelerator = 1, "gpu", limited })
+		func(c *nodeagent.Config) { c.Slots, c.Accelerator = 1, "gpu" })
 	other := *w.z.fleet.fns["t/f"].spec
 	other.Name = "other"
 	w.step(&Event{Kind: EvFunctions, Functions: []api.Function{other}})
@@ -28,19 +28,17 @@ func (w *wired) beginOther(id string) {
 }
 
 func TestAcceleratorCountsAsDeclared(t *testing.T) {
-	for _, limited := range []bool{false, true} {
-		w := gpuNode(t, limited, 0)
-		idleMB := w.z.fleet.byName["n0"].load.usedMB
-		w.begin("a", "")
-		w.beginOther("b")
-		if (w.in["b"] == "") != limited || (idleMB == 100) != limited {
-			t.Errorf("limited %v: an idle sandbox counts %d MB, and the second call runs in %q", limited, idleMB, w.in["b"])
-		}
+	w := gpuNode(t, 0)
+	idleMB := w.z.fleet.byName["n0"].load.usedMB
+	w.begin("a", "")
+	w.beginOther("b")
+	if w.in["b"] != "" || idleMB != 100 {
+		t.Errorf("an idle sandbox counts %d MB, and the second call runs in %q", idleMB, w.in["b"])
 	}
 }
 
 func TestServersTakeTurnsOnAnAccelerator(t *testing.T) {
-	w := gpuNode(t, true, 4)
+	w := gpuNode(t, 4)
 	for i := range 3 {
 		if w.begin(fmt.Sprint("c", i), "") != "n0/1" {
 			t.Fatalf("call %d does not share the slot", i)

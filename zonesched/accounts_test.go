@@ -211,19 +211,6 @@ func TestTenantZonesPinAllVersions(t *testing.T) {
 	b.ran("back", "a")
 }
 
-func TestOldLeaderGetsNoCallsOfRestrictedTenants(t *testing.T) {
-	b := newBed(t, nil)
-	b.granted("old", 100)
-	b.invoke("free", "f")
-	b.forwarded("free", "old")
-	b.account(api.TenantActive, api.TenantLimits{MemoryMB: 512})
-	b.invoke("restricted", "f")
-	b.rejectedWith("restricted", api.CodeUnavailable, "no node")
-	b.grantsWithAccounts("new", 1)
-	b.invoke("restricted", "f")
-	b.forwarded("restricted", "new")
-}
-
 func TestModelCallsFollowTheAccountOfTheirCaller(t *testing.T) {
 	b := newBed(t, nil)
 	b.discover("owner")

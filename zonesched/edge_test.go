@@ -46,7 +46,9 @@ func (w *twoZones) redeploy(eager bool, change func(*api.Function)) {
 	f, _ := w.view().Function("t/f")
 	change(&f)
 	w.warmKey = f.Key()
-	w.step(&Event{Kind: EvFunctions, Functions: []api.Function{f}, Eager: map[string]bool{"t/f": eager}})
+	w.step(&Event{Kind: EvFunctions, Functions: []api.Function{f},
+		Marks: map[string]api.Controls{"t/f": {EagerForwarding: eager}},
+	})
 }
 
 // leaves begins a long call, and reports whether it is forwarded.

@@ -101,7 +101,7 @@ func TestStuckFunctionRunsOneCall(t *testing.T) {
 }
 
 func TestCallsJoinAStuckServerOnAnAccelerator(t *testing.T) {
-	w := gpuNode(t, true, 4)
+	w := gpuNode(t, 4)
 	w.z.fleet.fns["t/other"].arrival(w.now)
 	w.z.reindex()
 	w.begin("a", "")

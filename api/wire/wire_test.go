@@ -70,7 +70,7 @@ func messages() []any {
 		&api.Digest{
 			Zone: "z", Tier: api.TierEdge, Region: "r", Epoch: epoch, Seq: 3, Slots: 8, Busy: 4, Queued: 1, Delayed: 2,
 			Classes: []api.ClassLoad{{}}, Kinds: []api.NodeKind{{Labels: api.Labels{Arch: "arm64"}, MemoryMB: 5}},
-			Policy: "rubato", Mode: "on", Guarded: true, Distrusted: true, FallbackDecides: true,
+			Policy: "rubato", Mode: "on", Guarded: true, Distrusted: true,
 		},
 		&Activity{
 			Scheduler: "s", Functions: []FunctionTally{

@@ -80,31 +80,6 @@ zones:
 	}
 }
 
-// The laboratory's commands also work below sim and bench, with the same flags. The script sim.txtar uses them there.
-func TestTheLaboratoryKeepsItsOldPaths(t *testing.T) {
-	t.Parallel()
-	rubato := func(line string) string {
-		t.Helper()
-		var out, errs strings.Builder
-		if code := run(t.Context(), strings.Fields(line), func(string) string { return "" }, strings.NewReader(""), &out,
-			&errs); code != 0 {
-			t.Fatalf("rubato %s: exit code %d: %s", line, code, &errs)
-		}
-		return out.String()
-	}
-	for _, old := range []string{"sim experiments", "bench learn", "bench score", "bench bound", "bench federate",
-		"bench sim", "bench sim-vs-live"} {
-		group, name, _ := strings.Cut(old, " ")
-		want := strings.ReplaceAll(rubato("lab "+name+" --help"), "rubato lab ", "rubato "+group+" ")
-		if got := rubato(old + " --help"); got != want {
-			t.Errorf("help of rubato %s:\n%s\nwant\n%s", old, got, want)
-		}
-		if strings.Contains(rubato(group+" --help"), "\n  "+name+" ") {
-			t.Errorf("rubato %s --help lists %s", group, name)
-		}
-	}
-}
-
 // The smallest federation: three zones that learn, and one that joins later. The 16 generated zones would take over a
 // minute with the race detector.
 func TestFederateComparesModels(t *testing.T) {

@@ -17,9 +17,6 @@ func TestEarlierVersionsAreKeptOutsideOfQuotas(t *testing.T) {
 	if with.c.Usage("acme") != without.c.Usage("acme") {
 		t.Errorf("usage %+v, want %+v", with.c.Usage("acme"), without.c.Usage("acme"))
 	}
-	if with.c.Version() != EarlierVersion || without.c.Version() == EarlierVersion {
-		t.Errorf("log versions %d and %d", with.c.Version(), without.c.Version())
-	}
 	rapid.Check(t, func(t *rapid.T) {
 		restored := roundTrip(t, with.c)
 		kept := restored.Function("acme", "f").History()

@@ -43,7 +43,7 @@ func TestNoReserveBeforeTheLimitsAreRaised(t *testing.T) {
 	for _, r := range []api.Resource{token("a"), revocation("m"), account("acme", api.TenantSuspended)} {
 		s.refused(api.CodeOverloaded, s.access(r))
 	}
-	if s.restored(t).LimitsRaised() || s.c.Snapshot().version() >= RaisedVersion {
+	if s.restored(t).LimitsRaised() {
 		t.Error("the limits are raised without the command")
 	}
 	s.ok(Command{Kind: RaiseLimits})
@@ -128,8 +128,8 @@ func TestChosenVersionNumbersNeverGoBack(t *testing.T) {
 	}
 	s.ok(Command{Kind: DeleteFunction, Tenant: "acme", Name: "f"})
 	got = append(got, s.ok(put(300)).Version)
-	if want := []uint64{300, 301, 302, 303}; !slices.Equal(got, want) || s.c.Version() != RaisedVersion {
-		t.Errorf("versions %v in a log of version %d, want %v", got, s.c.Version(), want)
+	if want := []uint64{300, 301, 302, 303}; !slices.Equal(got, want) {
+		t.Errorf("versions %v, want %v", got, want)
 	}
 	s.refused(api.CodeInvalid, put(1<<63))
 }

@@ -168,8 +168,8 @@ func TestDeletionWaitsOnlyForJoinedSitesWithTheTenant(t *testing.T) {
 		s.ok(s.access(api.Resource{Kind: api.KindSite, Name: name, Site: site}))
 		s.refused(api.CodeInvalid, s.access(api.Resource{Kind: api.KindSite, Name: "twin", Site: site}))
 	}
-	if s.c.AccessSum() != 0 || s.c.Version() != FleetVersion {
-		t.Errorf("checksum %d, version %d", s.c.AccessSum(), s.c.Version())
+	if s.c.AccessSum() != 0 {
+		t.Errorf("checksum %d", s.c.AccessSum())
 	}
 	s.ok(s.state(api.TenantDeleting))
 	s.wantAccount(api.TenantDeleting, "lost", "shop")

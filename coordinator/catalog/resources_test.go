@@ -81,12 +81,11 @@ func TestOnlyResumeEndsAPause(t *testing.T) {
 		return Command{Kind: SetResource, Resource: &api.Resource{Kind: api.KindSchedule, Tenant: "acme", Name: "s",
 			Schedule: &api.Schedule{Cron: "@daily", Function: "f", Zone: "core", Payload: payload, SinceMs: 1}}}
 	}
-	want := func(paused bool, sinceMs int64, version int) {
+	want := func(paused bool, sinceMs int64) {
 		t.Helper()
 		e := s.restored(t).get(ResourceEntry, "schedule/acme/s")
-		got, hidden := e.Resource.Schedule, ReadableResource(*e.Resource, 4).Schedule == nil
-		if got.Paused != paused || got.SinceMs != sinceMs || e.SavedFrom() != version || hidden != paused {
-			t.Errorf("schedule %+v of version %d, hidden from 0.4.0: %v", got, e.SavedFrom(), hidden)
+		if got := e.Resource.Schedule; got.Paused != paused || got.SinceMs != sinceMs {
+			t.Errorf("schedule %+v", got)
 		}
 	}
 	pause := Command{Kind: PauseSchedule, Tenant: "acme", Name: "s"}
@@ -94,12 +93,12 @@ func TestOnlyResumeEndsAPause(t *testing.T) {
 	s.refused(api.CodeNotFound, pause)
 	s.ok(set("a"))
 	s.ok(resume)
-	want(false, 1, 4)
+	want(false, 1)
 	s.ok(pause)
 	s.ok(set("b"))
-	want(true, 1, 5)
+	want(true, 1)
 	s.ok(resume)
-	want(false, 7, 4)
+	want(false, 7)
 
 	withPath := set("")
 	withPath.Resource.Schedule.Path = "/job"

@@ -16,8 +16,8 @@ func TestRaisedRevisionSurvivesASnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := c.Apply(2, Command{Kind: PutTenant, Tenant: "t"}); r.Rev != 1e12+2 || c.Version() != restoredVersion {
-		t.Errorf("%+v in version %d", r, c.Version())
+	if r := c.Apply(2, Command{Kind: PutTenant, Tenant: "t"}); r.Rev != 1e12+2 {
+		t.Errorf("%+v", r)
 	}
 	if r := c.Apply(3, Command{Kind: FinishRestore, Target: 5}); r.Rev <= 1e12+2 {
 		t.Errorf("a wrong clock lowers the revision: %+v", r)

@@ -23,7 +23,7 @@ func TestRolloutGivesEachZoneItsVersion(t *testing.T) {
 		rapid.Check(t, func(t *rapid.T) {
 			f, got := roundTrip(t, s.c).Function("acme", "f"), ""
 			for _, zone := range []string{"a", "b", "c", ""} {
-				newest, _ := f.ForZone(zone, 7)
+				newest, _ := f.ForZone(zone)
 				got += fmt.Sprint(newest.Version)
 			}
 			if got != want {

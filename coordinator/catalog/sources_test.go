@@ -43,17 +43,12 @@ func TestAReplacedSourceKeepsItsIDAndItsPause(t *testing.T) {
 		t.Error("the source does not count for its tenant")
 	}
 	s.ok(remove)
-	if got := s.restored(t); got.Usage("").Bytes != 0 || got.Version() != SourceVersion {
-		t.Errorf("after the deletion: usage %+v, snapshot of version %d", got.Usage(""), got.Version())
+	if got := s.restored(t); got.Usage("").Bytes != 0 {
+		t.Errorf("after the deletion: usage %+v", got.Usage(""))
 	}
 	s.ok(second)
 	want("bbbbbbbb", "f", false)
 
-	for _, c := range []Command{first, pause, resume, remove} {
-		if c.Version() != SourceVersion {
-			t.Errorf("%v has version %d", c, c.Version())
-		}
-	}
 }
 
 func TestChangesOfSourcesAreAudited(t *testing.T) {

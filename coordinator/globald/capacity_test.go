@@ -15,18 +15,10 @@ import (
 
 func TestNearlyFullCatalogIsReported(t *testing.T) {
 	used, limits := catalog.Usage{Names: 26_000, Versions: 78_000, Bytes: 40 << 20}, catalog.New().Limits()
-	for raised, remedy := range map[bool]string{false: "Upgrade or start", true: "second cluster"} {
-		got := capacityRemarks(used, limits, raised)
-		if len(got) != 1 || !strings.Contains(got[0].Problem, "78000 of 100000 function versions") ||
-			!strings.Contains(got[0].Fix, remedy) {
-			t.Errorf("%+v", got)
-		}
+	got := capacityRemarks(used, limits)
+	if len(got) != 1 || !strings.Contains(got[0].Problem, "78000 of 100000 function versions") {
+		t.Errorf("%+v", got)
 	}
-}
-
-// limitedTo makes a replica take the catalog for as full as if its limits were lower.
-func (r *member) limitedTo(names int) {
-	r.catalog.raiser.limits.Store(&catalog.Usage{Names: names, Versions: 1 << 20, Bytes: 1 << 30})
 }
 
 func (r *member) hasRaised() (raised bool) {
@@ -45,24 +37,14 @@ func (b *bed) deployMany(from, to int) {
 	}
 }
 
-func TestLimitsAreRaisedOnlyWhenTheyComeNear(t *testing.T) {
+// Otherwise a full catalog would have no reserve for the revocation of a stolen machine.
+func TestLimitsAreRaisedAtOnce(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, 1, quick, nil)
-	d := b.leader()
-	d.limitedTo(8)
-	b.deployMany(0, 5)
-	if r := b.control(catalog.Command{Kind: catalog.RaiseLimits}); r.Code != api.CodeInvalid {
-		t.Errorf("a scheduler's request: %+v", r)
-	}
-	if d.catalog.raiser.isDue(isNearlyFull) || d.hasRaised() {
-		t.Error("a coordinator of 0.10.0 could no longer read the log of a small catalog")
-	}
-	b.deployMany(5, 6)
-	polltest.Until(t, "raised limits", d.hasRaised)
+	polltest.Until(t, "the limits are raised", b.leader().hasRaised)
 }
 
-// The limits are not raised while a coordinator does not reply, except to revoke that very machine.
-func TestStolenCoordinatorIsRevokedInAFullCatalog(t *testing.T) {
+func TestStolenCoordinatorIsRevoked(t *testing.T) {
 	t.Parallel()
 	path, key := filepath.Join(t.TempDir(), keyring.HubFile), keyring.NewHub(keyring.Generate())
 	if err := key.Write(path); err != nil {
@@ -70,18 +52,12 @@ func TestStolenCoordinatorIsRevokedInAFullCatalog(t *testing.T) {
 	}
 	b := newBed(t, 3, func(c *Config) { c.HubKeyFile = path }, nil)
 	b.deployMany(0, 4)
-	d := b.leader()
 	stolen := b.replicas[0]
-	if stolen == d {
+	if stolen == b.leader() {
 		stolen = b.replicas[1]
 	}
 	if err := stolen.kill(); err != nil {
 		t.Fatal(err)
-	}
-	d.limitedTo(4)
-	d.catalog.raiser.raise(b.ctx)
-	if d.hasRaised() {
-		t.Fatal("raised although a coordinator may not read it")
 	}
 	revocation := &api.Revocation{Machine: stolen.ID(), BeforeMs: 1}
 	raw, err := catalog.EncodeCommand(catalog.Command{Kind: catalog.SetAccess, Resource: &api.Resource{
@@ -92,8 +68,8 @@ func TestStolenCoordinatorIsRevokedInAFullCatalog(t *testing.T) {
 	}
 	c := &wire.Control{Command: raw, Reads: catalog.LogVersion}
 	c.Signature = key.Sign(c.Signed())
-	if r := request[wire.Reply](b, wire.SubjectControl, c); r.Code != api.CodeOK || !d.hasRaised() {
-		t.Errorf("%+v, raised: %v", r, d.hasRaised())
+	if r := request[wire.Reply](b, wire.SubjectControl, c); r.Code != api.CodeOK {
+		t.Errorf("%+v", r)
 	}
 }
 

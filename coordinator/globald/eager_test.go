@@ -1,16 +1,12 @@
 package globald
 
 import (
-	"context"
-	"fmt"
-	"log/slog"
 	"testing"
 	"testing/synctest"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
-	"github.com/rubato-faas/rubato/coordinator/raftlog"
 )
 
 func TestOnlyNewFunctionsGetEagerForwarding(t *testing.T) {
@@ -41,39 +37,5 @@ func TestOnlyNewFunctionsGetEagerForwarding(t *testing.T) {
 		}
 		change(catalog.Command{Kind: catalog.SetEagerForwarding, Tenant: "t", Name: "f", Controls: &api.Controls{}}, false)
 		change(put("third"), false)
-	})
-}
-
-func TestMarksWaitForAnUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ln, leads, ctx := &idleListener{closed: make(chan struct{})}, make(chan bool, 8), t.Context()
-		cfg := raftlog.DefaultConfig()
-		cfg.ID, cfg.Peers, cfg.Dir = "a", map[string]string{"a": ln.Addr().String()}, t.TempDir()
-		reads := catalog.EagerVersion - 1
-		self := &replica{ctx: ctx, log: slog.New(slog.DiscardHandler)}
-		var err error
-		self.raft, err = raftlog.Open(cfg, raftlog.Deps{
-			Log: self.log, Listener: ln, LeaderChanged: func(_ string, mine bool) { leads <- mine },
-			CheckReaders: func(_ context.Context, version int, _ []string) error {
-				if version > reads {
-					return fmt.Errorf("%w: an old replica", api.ErrInvalid)
-				}
-				return nil
-			},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = self.raft.Close(ctx) }()
-		for !<-leads {
-		}
-		s := newCatalogService(self, nil)
-		for ; reads <= catalog.LogVersion; reads++ {
-			cmd := catalog.Command{Kind: catalog.PutFunction, Function: function("f")}
-			s.addMarks(ctx, &cmd)
-			if cmd.Version() > reads || cmd.EagerIfNew != (reads >= 8) || (len(cmd.Marks) > 0) != (reads >= 9) {
-				t.Errorf("replicas read version %d: version %d, %v, %v", reads, cmd.Version(), cmd.EagerIfNew, cmd.Marks)
-			}
-		}
 	})
 }

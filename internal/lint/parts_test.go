@@ -33,9 +33,9 @@ func TestLongTargetsRunAllPartsAndListTheFailures(t *testing.T) {
 		parts          int
 		list           string
 	}{
-		{"compat", "", 3, ""},
-		{"compat", "e2e", 3, failure("compat-alone", "e2e")},
-		{"compat", "/ kubernetes", 3, failure("compat-packages", "/") + failure("compat-kubernetes", "kubernetes")},
+		{"compat", "", 4, ""},
+		{"compat", "e2e", 4, failure("compat-alone", "e2e")},
+		{"compat", "/ kubernetes", 4, failure("compat-packages", "/") + failure("compat-kubernetes", "kubernetes")},
 		{"soak", "", 1, ""},
 		{"soak", "/", 1, failure("soak-packages", "/")},
 	} {

@@ -28,7 +28,7 @@ func TestHorizonCoversAcknowledgedCalls(t *testing.T) {
 	if horizon() != 0 {
 		t.Error("a leader of 0.8.0 gets a horizon")
 	}
-	b.step(Event{Kind: EvHello, Epoch: api.Epoch{Generation: 1, Revision: 5}, Horizon: true})
+	b.step(Event{Kind: EvHello, Epoch: api.Epoch{Generation: 1, Revision: 5}})
 	b.run(earlier, "f")
 	b.finish(earlier, b.up("f"))
 	if horizon().Covers(earlier) {

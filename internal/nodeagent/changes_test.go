@@ -32,7 +32,7 @@ func TestHeartbeatsCarryChanges(t *testing.T) {
 	b.finish("i1", box)
 	epoch := b.n.Epoch()
 	want("before a hello", false, "t/f@1")
-	b.step(Event{Kind: EvHello, Epoch: epoch, Partial: true})
+	b.step(Event{Kind: EvHello, Epoch: epoch})
 	want("after the hello", false, "t/f@1")
 	want("idle", true, "")
 

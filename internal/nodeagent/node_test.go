@@ -366,10 +366,10 @@ func TestNodeAnswersEachHelloOnce(t *testing.T) {
 	if !answers(Event{Epoch: first, Check: true}) || !wants() {
 		t.Error("a standby's question counts as the leader's hello")
 	}
-	if !answers(Event{Epoch: first, Sums: true}) || wants() || !b.n.Heartbeat(b.now).Summed {
+	if !answers(Event{Epoch: first}) || wants() || !b.n.Heartbeat(b.now).Summed {
 		t.Error("the first hello after a restart does not count")
 	}
-	if answers(Event{Epoch: first, Sums: true}) || !answers(Event{Epoch: first, Check: true}) {
+	if answers(Event{Epoch: first}) || !answers(Event{Epoch: first, Check: true}) {
 		t.Error("want an answer to the standby, and none to the repeated hello")
 	}
 	if b.step(Event{Kind: EvAck, Epoch: next}); !wants() || !answers(Event{Epoch: next}) || wants() {

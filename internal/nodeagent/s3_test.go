@@ -14,7 +14,7 @@ func s3Key(name string) string { return api.S3Key("t", "store", "bucket", name) 
 
 func s3Bed(t *testing.T) *bed {
 	b := newBed(t, func(c *Config) { c.CacheBytes = 30 * mb })
-	b.step(Event{Kind: EvHello, Epoch: api.Epoch{Generation: 9}, Sums: true})
+	b.step(Event{Kind: EvHello, Epoch: api.Epoch{Generation: 9}})
 	return b
 }
 

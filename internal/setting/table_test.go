@@ -1,7 +1,6 @@
 package setting
 
 import (
-	"encoding/json"
 	"reflect"
 	"strings"
 	"testing"
@@ -21,30 +20,6 @@ func TestLabelsAndDefaults(t *testing.T) {
 		}
 		if s.Label != "" && strings.Contains(s.JSON, ".") {
 			t.Errorf("%s: the dashboard shows no nested fields", s.Key)
-		}
-	}
-}
-
-// The log's format depends on these, so they must not change.
-func TestLogVersionsOfReleasedSettings(t *testing.T) {
-	for text, want := range map[string]int{
-		`{"memory_mb": 1, "needs": {"arch": "a", "tags": ["t"]}, "env": {"A": "b"}, "delay_off": true}`: 1,
-
-		`{"calls": []}`: 1, `{"handler": "a.b"}`: 2, `{"http": {"public": true}}`: 2, `{"isolation": "users"}`: 2,
-		`{"web": {}}`: 3, `{"http": {"caller_headers": ["a"]}}`: 3, `{"aws_settings": {"a": "1"}}`: 3,
-		`{"isolated": true}`: 3, `{"concurrency": 1}`: 3,
-		`{"sites": ["a"]}`: 4, `{"affinity_from": "path:1"}`: 4, `{"no_sketch": true}`: 4, `{"named": ["a"]}`: 4,
-		`{"model": "a"}`: 4, `{"s3": "a"}`: 4, `{"secrets": {"A": "a"}}`: 4, `{"app": "a"}`: 4,
-		`{"single_server": true}`: 4,
-		`{"path_prefix": true}`:   5, `{"no_prewarm": true}`: 5, `{"calls": ["a"], "app": "a"}`: 5,
-		`{"no_replace": true}`: 7, `{"batching": true}`: 9,
-	} {
-		var f api.Function
-		if err := json.Unmarshal([]byte(text), &f); err != nil {
-			t.Fatal(err)
-		}
-		if got := LogVersion(&f); got != want {
-			t.Errorf("%s: version %d, want %d", text, got, want)
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
-// The commits of the previous release, and of the last one whose nodes can be told from it.
-const previous, unsupported = "f2017737", "1a12ec2b"
+// The commits of the previous release, and of the one before it.
+const previous, unsupported = "f2017737", "7acc3d6e"
 
 // mixedZone starts a coordinator, the leader s1, the standby s2 and the node n1, and returns the gateways. The daemons
 // old run a release.
@@ -61,7 +61,7 @@ func TestIntegrationWebCallsDuringAnUpgrade(t *testing.T) {
 	}
 }
 
-const tooOld = "runs a release older than 0.10.0"
+const tooOld = "runs a release older than 0.11.0"
 
 func (s *system) awaitLog(daemon, want string) {
 	s.t.Helper()
@@ -95,11 +95,4 @@ func TestIntegrationOldNodeAndSchedulerAreRejected(t *testing.T) {
 	s.awaitLog("s1", "node n1 "+tooOld)
 	s.awaitLog("g1", "a scheduler of zone core "+tooOld)
 	wantRejectedNode(t, leader, tooOld)
-}
-
-func TestIntegrationOldLeaderIsRejected(t *testing.T) {
-	t.Parallel()
-	s, leader, _ := mixedZone(t, unsupported, "g1", "s1")
-	s.awaitLog("n1", "the zone's leader "+tooOld)
-	wantRejectedNode(t, leader, "the zone's leader "+tooOld)
 }

@@ -40,11 +40,13 @@ var messages = []any{
 
 // retired lists the keys that a release has and this version does not send. They must never be used again.
 var retired = map[string][]string{
-	"wire.Response": {"en"},
-	"wire.Grant":    {"m"},
-	"wire.Hello":    {"s"},
-	"wire.Record":   {"ad", "av", "rg"},
-	"wire.Run":      {"ka"},
+	"wire.Response":  {"en"},
+	"wire.Grant":     {"m"},
+	"wire.Hello":     {"md", "s", "u"},
+	"wire.Heartbeat": {"jo", "stg"},
+	"api.Digest":     {"fd", "ps"},
+	"wire.Record":    {"ad", "av", "rg"},
+	"wire.Run":       {"ka"},
 }
 
 // renamed turns the names of structs and fields in the samples into today's. Add a pair only if it means the same.
@@ -233,28 +235,4 @@ func TestReuseIsFound(t *testing.T) {
 			t.Errorf("%v became %v: got %q, want %q", c.was, c.is, got, want)
 		}
 	}
-}
-
-// Nodes and leaders before 0.4.0 are rejected. The last sample of each message has all fields set.
-func TestOldDaemonsAreRecognized(t *testing.T) {
-	eachRelease(t, func(t *testing.T, dir string) {
-		for name, m := range map[string]interface{ TooOld() bool }{
-			"wire.Hello": &wire.Hello{}, "wire.Heartbeat": &wire.Heartbeat{},
-		} {
-			for _, s := range samples(t, dir, "messages.txt") {
-				if s.name != name {
-					continue
-				}
-				if err := wire.Decode(s.data, m); err != nil {
-					t.Fatal(err)
-				}
-			}
-			if hello, ok := m.(*wire.Hello); ok {
-				hello.Check = false
-			}
-			if want := logVersions[filepath.Base(dir)] < 4; m.TooOld() != want {
-				t.Errorf("%s: too old: %v, want %v", name, !want, want)
-			}
-		}
-	})
 }

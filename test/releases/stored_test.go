@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 	"github.com/rubato-faas/rubato/internal/daemons"
@@ -41,29 +42,35 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// Replicas of a release and of this version may share a log, so both must write the same entries and reach the same
-// state.
+// The log and the snapshot of each release give the same catalog. Replicas of a supported release and of this version
+// may share a log, so both must also write the same bytes.
 func TestLogAndSnapshot(t *testing.T) {
 	eachRelease(t, func(t *testing.T, dir string) {
 		applied := catalog.New()
+		isSupported := logVersions[filepath.Base(dir)] >= wire.OldestLogVersion
 		for i, s := range samples(t, dir, "log.txt") {
 			result, err := applied.ApplyEncoded(uint64(i+1), s.data)
 			check(t, err)
 			check(t, result.Err())
 			cmd, err := catalog.DecodeCommand(s.data)
 			check(t, err)
-			if again, err := catalog.EncodeCommand(cmd); err != nil || !bytes.Equal(again, s.data) {
+			if again, err := catalog.EncodeCommand(cmd); err != nil || isSupported && !bytes.Equal(again, s.data) {
 				t.Errorf("%s is encoded as %x, %v; want %x", s.name, again, err, s.data)
 			}
 		}
 		want := read(t, dir, "snapshot")
 		restored, err := catalog.Restore(bytes.NewReader(want))
 		check(t, err)
-		for how, c := range map[string]*catalog.Catalog{"applied": applied, "restored": restored} {
-			var got bytes.Buffer
-			if _, err := c.Snapshot().WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
-				t.Errorf("the snapshot of the %s catalogue differs from the release's: %v", how, err)
-			}
+		var ofLog, ofSnapshot bytes.Buffer
+		_, err = applied.Snapshot().WriteTo(&ofLog)
+		check(t, err)
+		_, err = restored.Snapshot().WriteTo(&ofSnapshot)
+		check(t, err)
+		if !bytes.Equal(ofLog.Bytes(), ofSnapshot.Bytes()) {
+			t.Error("the log and the snapshot give different catalogs")
+		}
+		if isSupported && !bytes.Equal(ofLog.Bytes(), want) {
+			t.Error("the snapshot differs from the release's")
 		}
 	})
 }

@@ -55,8 +55,8 @@ func TestIntegrationFunctionsSeeTheSameAfterOlderUpgrades(t *testing.T) {
 	checkUpgrades(t, slices.DeleteFunc(all, func(release string) bool { return release == previous })...)
 }
 
-// checkUpgrades lets each release deploy a function of each kind. After the upgrade, each sees all that it saw before:
-// the same request, environment and files. It may see more.
+// checkUpgrades lets each release deploy a function of each kind. The cluster stops, upgrades and starts. Then each
+// function sees all that it saw before: the same request, environment and files. It may see more.
 func checkUpgrades(t *testing.T, releases ...string) {
 	current, functions := progtest.WithoutRace(t, "cmd/rubato"), probes(t)
 	for _, release := range releases {
@@ -80,8 +80,9 @@ func checkUpgrades(t *testing.T, releases ...string) {
 					t.Errorf("%s was %q, and is %q", key, before[key], got)
 				}
 			}
-			m.checkOldCommands(old)
-			m.checkOldBackup(release, old, current)
+			if release == previous {
+				m.checkOldCommands(old)
+			}
 		})
 	}
 }
@@ -95,31 +96,13 @@ func (m *machine) checkOldCommands(old string) {
 	} {
 		m.must(old, strings.Fields(line)...)
 	}
+	urls := regexp.MustCompile(`nats://[0-9.:]+`).FindAll(read(m.t, m.dir, "log"), -1)
+	m.must(old, "backup", "complete.tar", "--nats", string(urls[len(urls)-1]))
 }
 
 // noop is a WASI command that does nothing.
 const noop = "\x00asm\x01\x00\x00\x00\x01\x04\x01\x60\x00\x00\x03\x02\x01\x00\x05\x03\x01\x00\x01" +
 	"\x07\x13\x02\x06_start\x00\x00\x06memory\x02\x00\x0a\x04\x01\x02\x00\x0b"
-
-// checkOldBackup checks that the command of a release makes backups until the cluster has something that it would lose.
-func (m *machine) checkOldBackup(release, old, current string) {
-	log := read(m.t, m.dir, "log")
-	urls := regexp.MustCompile(`nats://[0-9.:]+`).FindAll(log, -1)
-	nats := string(urls[len(urls)-1])
-	m.must(old, "backup", "complete.tar", "--nats", nats)
-	change := []string{"private", "asgi"}
-	if logVersions[release] >= 6 {
-		change = []string{"deploy", "kept", "noop.wasm", "--no-replace"}
-	}
-	m.must(current, change...)
-	out, err := m.run(old, "backup", "incomplete.tar", "--nats", nats)
-	rejected := err != nil && strings.Contains(out, "would omit settings of the function default/"+change[1]+". Upgrade")
-	// 0.7.0 lacks only eager forwarding. Every new function has that, and its absence is safe.
-	if mustWork := logVersions[release] >= 7; mustWork && err != nil || !mustWork && !rejected {
-		m.t.Errorf("the old backup: %v\n%s", err, out)
-	}
-	m.must(current, "backup", "current.tar", "--nats", nats)
-}
 
 // machine runs "rubato up" of several releases, one after another, on the same data.
 type machine struct {

@@ -65,23 +65,17 @@ func TestZoneIsReachedWhenAllSchedulersHaveSaved(t *testing.T) {
 	})
 }
 
-func TestOlderSchedulersPreventRestrictions(t *testing.T) {
+func TestCutOffSchedulerDoesNotPreventASuspension(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, path := newBed(t), filepath.Join(t.TempDir(), keyring.HubFile)
 		b.replyTo(wire.SubjectStatus, func(string) (string, error) {
-			return `{"zones":[{"Name":"away","Stale":true},{"Name":"old"},{"Name":"z"}],"forgotten":["gone"]}`, nil
-		})
-		b.replyTo(wire.SubjectLeader("old", "query"), func(kind string) (string, error) {
-			if kind == "model" {
-				return `{"scheduler":"o1"}`, nil
-			}
-			return "", fmt.Errorf("%w: unknown query %q", api.ErrInvalid, kind)
+			return `{"zones":[{"Name":"away","Stale":true},{"Name":"z"}],"forgotten":["gone"]}`, nil
 		})
 		s := b.scheduler("s1", func(c *Config, d *Deps) {
 			c.HubKeyFile = path
 			d.Candidates = func(context.Context) ([]string, error) { return []string{"s0", "s1"}, nil }
 		})
-		b.expectReach(s, 1, "away/:offline gone/:forgotten old/o1:older z/s0:older")
+		b.expectReach(s, 1, "away/:offline gone/:forgotten z/s0:silent")
 		fails := func(s *instance, state api.TenantState, want string) {
 			t.Helper()
 			if err := s.setState(b.ctx, state); err == nil || !strings.Contains(err.Error(), want) {
@@ -91,8 +85,7 @@ func TestOlderSchedulersPreventRestrictions(t *testing.T) {
 		fails(s, api.TenantActive, "has no hub key")
 		b.must(keyring.NewHub(keyring.Generate()).Write(path))
 		<-time.After(2 * keysInterval)
-		fails(s, api.TenantSuspended, "restriction: old/o1, z/s0.")
-		b.must(s.setState(b.ctx, api.TenantActive))
+		b.must(s.setState(b.ctx, api.TenantSuspended))
 		fails(b.scheduler("s2", func(c *Config, _ *Deps) { c.HubKeyFile, c.Sched.Site = path, "shop" }),
 			api.TenantSuspended, "Use a gateway of the hub")
 	})

@@ -116,10 +116,3 @@ func TestRestoreListsTheTokensThatItActivates(t *testing.T) {
 		t.Error(text)
 	}
 }
-
-func TestBackupWithAccessNeedsTheNewestFormat(t *testing.T) {
-	t.Parallel()
-	if got := (&savedCatalog{Resources: resources(token("a", 1))}).version(); got != 4 {
-		t.Errorf("format %d: release 0.5.0 would restore it without the revocation", got)
-	}
-}

@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -202,15 +201,12 @@ func TestFunctionThatChangesDuringBackupIsSavedOnce(t *testing.T) {
 	}
 }
 
-// watchPuts records the Target of each deployment, and rejects those with one while *rejection is an error.
-func watchPuts(bus *tappedBus, rejection *error) *[]uint64 {
+// watchPuts records the Target of each deployment.
+func watchPuts(bus *tappedBus) *[]uint64 {
 	var targets []uint64
 	bus.onCommand = func(cmd *catalog.Command) error {
 		if cmd.Kind == catalog.PutFunction {
 			targets = append(targets, cmd.Target)
-		}
-		if cmd.Version() == catalog.RaisedVersion {
-			return *rejection
 		}
 		return nil
 	}
@@ -220,7 +216,7 @@ func watchPuts(bus *tappedBus, rejection *error) *[]uint64 {
 func TestRestoreChoosesOnlyNumbersAfterAGap(t *testing.T) {
 	t.Parallel()
 	s, bus := newCoordinator(t)
-	targets := watchPuts(bus, new(error))
+	targets := watchPuts(bus)
 	want := []savedFunction{withVersions("f", 1, 298, 299, 300)}
 	mustDeploy(t, s, want...)
 	if got := mustRead(t, s); !reflect.DeepEqual(got, want) || !slices.Equal(*targets, []uint64{0, 298, 0, 0}) {
@@ -238,38 +234,6 @@ func TestRestoreChoosesOnlyNumbersAfterAGap(t *testing.T) {
 	}
 }
 
-func TestRestoreCountsUpWhileACoordinatorIsOld(t *testing.T) {
-	t.Parallel()
-	s, bus := newCoordinator(t)
-	var warnings atomic.Int32
-	s.progress = onWrite(func(string) { warnings.Add(1) })
-	rejection := fmt.Errorf("catalog decode command: %w: version 10: this release reads 1-9", api.ErrInvalid)
-	targets := watchPuts(bus, &rejection)
-	var want []savedFunction
-	restore := func(name string, wantTargets ...uint64) {
-		t.Helper()
-		*targets = nil
-		want = append(want, withVersions(name, 2, 3, 4))
-		mustDeploy(t, s, want[len(want)-1])
-		if got := mustRead(t, s); !reflect.DeepEqual(got, want) || !slices.Equal(*targets, wantTargets) {
-			t.Errorf("%s: the targets %v gave %+v", name, *targets, got)
-		}
-	}
-	restore("a", 2, 0, 0, 0, 0)
-	restore("b", 0, 0, 0, 0)
-
-	s.noTargetUntilMs.Add(-targetRetryInterval.Milliseconds())
-	rejection = fmt.Errorf("%w: These do not reply, so start them, or upgrade them: c", api.ErrInvalid)
-	restore("c", 2, 0, 0, 0, 0)
-
-	s.noTargetUntilMs.Add(-targetRetryInterval.Milliseconds())
-	rejection = nil
-	restore("d", 2, 0, 0)
-	if n := warnings.Load(); n != 1 {
-		t.Errorf("%d warnings", n)
-	}
-}
-
 func TestInvalidFunctionDoesNotSlowARestore(t *testing.T) {
 	t.Parallel()
 	s, bus := newCoordinator(t)
@@ -278,7 +242,7 @@ func TestInvalidFunctionDoesNotSlowARestore(t *testing.T) {
 	if err := s.deploy(t.Context(), &invalid, 0); !errors.Is(err, api.ErrInvalid) {
 		t.Fatalf("an invalid function: %v", err)
 	}
-	targets := watchPuts(bus, new(error))
+	targets := watchPuts(bus)
 	mustDeploy(t, s, withVersions("f", 50))
 	if !slices.Equal(*targets, []uint64{50}) {
 		t.Errorf("the targets are %v", *targets)

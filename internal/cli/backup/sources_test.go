@@ -36,15 +36,6 @@ func TestRestoreReplacesOnlyTheSameSource(t *testing.T) {
 	}
 }
 
-// 0.5.0 reads formats up to 3, and would restore a backup without its sources.
-func TestSourcesRaiseTheFormat(t *testing.T) {
-	t.Parallel()
-	c := savedCatalog{Resources: savedSources(map[string]api.EventSource{"s": {}})}
-	if got := c.version(); got != 4 {
-		t.Errorf("format %d, want 4", got)
-	}
-}
-
 func TestACopyOfAClusterStartsNoTriggersUnasked(t *testing.T) {
 	t.Parallel()
 	plan := &restorePlan{resources: savedSources(map[string]api.EventSource{"orders": {ID: "a"}})}

@@ -18,16 +18,3 @@ func TestRestoreWarnsOfVersionsWithoutIsolation(t *testing.T) {
 		t.Error(text)
 	}
 }
-
-// A release rejects a backup of a newer format. With an older format, it would restore it without these settings.
-func TestFormatIsTheOldestThatHasEverything(t *testing.T) {
-	t.Parallel()
-	for want, extras := range map[int]api.Extras{
-		1: {Isolated: true, Named: []string{"arch"}}, 2: {Sites: []string{"edge"}}, 3: {PathPrefix: true},
-	} {
-		c := savedCatalog{Functions: []savedFunction{{Versions: []api.Function{{Extras: extras}, {}}}}}
-		if got := c.version(); got != want {
-			t.Errorf("%+v: format %d, want %d", extras, got, want)
-		}
-	}
-}

@@ -33,8 +33,7 @@ func TestHubKeysAndAccess(t *testing.T) {
 			report.Access{Used: true, HubKeys: k1, RiskyRules: map[string][]string{"ci": {"rule 2 is open"}}},
 			k1, "", "issuer ci: rule 2 is open", 1,
 		},
-		"older": {with(admin.SchedulerReach{State: admin.ReachOlder}), k1, "", "shop/till: runs an older", 1},
-		"held":  {with(admin.SchedulerReach{Held: []string{"token/acme/1f"}}), k1, "", "token 1f of tenant acme", 1},
+		"held": {with(admin.SchedulerReach{Held: []string{"token/acme/1f"}}), k1, "", "token 1f of tenant acme", 1},
 	} {
 		g := healthy()
 		for i := range g {

@@ -130,10 +130,6 @@ func TestFindings(t *testing.T) {
 			"WARNING  node edge/a: the disk is full", "NOTE     node edge/a: is drained, so it accepts no calls",
 			"NOTE     node edge/b: runs calls slower than comparable nodes: 1.8x for 12m", "1 of 2 nodes",
 		}, 1},
-		{"unlimited accelerator", func(g []gatewayResponse) {
-			n := &g[b].Report.Nodes[0]
-			n.Accelerator, n.Overbooks = "gpu", true
-		}, nil, []string{"NOTE     node edge/a: does not limit the use of its accelerator"}, 0},
 		{"a node of a pool is gone", func(g []gatewayResponse) {
 			n := &g[b].Report.Nodes[0]
 			n.State, n.Live, n.HealthCheck.Ephemeral = zoneview.NodeLost, false, true

@@ -9,25 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/zonesched/admin/admintest"
 )
-
-func TestShortNodesOfAnOldLeader(t *testing.T) {
-	d := newFixture(t, "off")
-	d.admin = admintest.New("test", func(_, kind, _ string) (string, error) {
-		if kind != "nodes" {
-			return "", fmt.Errorf("%w: unknown query", api.ErrInvalid)
-		}
-		return `{"nodes": [{"sandboxes": [{"function": "f", "idle": 2}, {"idle": 1, "busy": 4}]},
-			{"server": {}, "sandboxes": [{"function": "model"}]}]}`, nil
-	})
-	d.rewire(t)
-	short := d.do("GET", "/v1/nodes?sandboxes=0", "", "")
-	d.want(short, 200, `"sandboxes":null,"idle_sandboxes":3,"busy_sandboxes":4`)
-	d.want(short, 200, `"function":"model"`)
-	d.want(d.do("GET", "/v1/nodes", "", ""), 200, `"function":"f"`)
-}
 
 // stalledReader is a client that reads nothing until done is closed.
 type stalledReader struct {

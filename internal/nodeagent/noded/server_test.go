@@ -81,15 +81,3 @@ func TestServerIsReportedDownBeforeItsCallFails(t *testing.T) {
 		t.Errorf("%+v after %+v", c, down)
 	}
 }
-
-func TestNodeStaysDrainedUnderAnOldLeader(t *testing.T) {
-	b, _ := attachedBed(t)
-	for i, supported := range []bool{false, true} {
-		e := api.Epoch{Generation: 1, Revision: epoch.Revision + int64(i)}
-		b.send(wire.SubjectNode("z", "n", "hello"), &wire.Hello{Epoch: e, Hints: supported})
-		hb := b.beatWith(func(hb *wire.Heartbeat) bool { return hb.Epoch == e })
-		if hb.Draining == supported || (len(hb.HealthCheck.Remarks) == 0) != supported || hb.ByUse || hb.ClassName != "n" {
-			t.Errorf("leader is supported: %v; %+v, %+v", supported, hb, hb.HealthCheck)
-		}
-	}
-}

@@ -53,7 +53,7 @@ type zone struct {
 func newZone(t *testing.T, name, site string, store, hub objectstore.Store) *zone {
 	z := &zone{t: t, node: meter.NewOutbox("n/1", nil), keeper: &Keeper{}}
 	z.deps = Deps{
-		Zone: name, Site: site, Objects: store, Unmetered: new(atomic.Int64), Log: slog.New(slog.DiscardHandler),
+		Zone: name, Site: site, Objects: store, Log: slog.New(slog.DiscardHandler),
 		ObjectsAt: func(context.Context, string) (objectstore.Store, error) {
 			if z.offline.Load() {
 				return nil, api.ErrCutOff
@@ -212,15 +212,6 @@ func TestOfflineSiteIsNamedAndCatchesUp(t *testing.T) {
 		pass(time.Minute)
 		want(t, report(t, hub, january, "shop"), 2)
 		want(t, report(t, hub, january.Plus(1), "shop"), 1)
-	})
-}
-
-func TestOlderNodesAreNamed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := newStore()
-		newZone(t, "z", api.HubName, store, nil).deps.Unmetered.Add(3)
-		pass(meter.SaveInterval)
-		want(t, report(t, store, january), 0, "zone z lacks 3 calls")
 	})
 }
 

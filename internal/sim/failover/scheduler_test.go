@@ -337,7 +337,7 @@ func (s *scheduler) hello(node string, h *wire.Hello) {
 	for _, n := range s.zone.nodes {
 		if node == "" || node == n.name {
 			ev := &nodeagent.Event{
-				Kind: nodeagent.EvHello, Epoch: h.Epoch, Check: h.Check, Partial: h.Partial, Relist: h.Relist, Horizon: h.Horizon,
+				Kind: nodeagent.EvHello, Epoch: h.Epoch, Check: h.Check, Relist: h.Relist,
 			}
 			s.send(&n.process, "hello", func() { n.step(ev) })
 		}

@@ -9,7 +9,6 @@ func TestNeedsLabelsAndWarmSandboxesAreRead(t *testing.T) {
 	s, err := Read(strings.NewReader(`
 name: needs
 duration: 1s
-scheduler: {slow_start: 0s}
 functions:
   - {name: f, run: 1ms, arch: arm64, accelerator: gpu, tags: [ssd], min_warm: 2, calls: {per_s: 1}}
 zones:
@@ -31,9 +30,8 @@ zones:
 	if got := spec.Needs.String(); got != "arch arm64, accelerator gpu, tag ssd" || spec.MinWarm != 2 {
 		t.Errorf("the function needs %s and keeps %d sandboxes warm", got, spec.MinWarm)
 	}
-	if node.Arch != "arm64" || node.Accelerator != "gpu-t4" || len(node.Tags) != 2 || node.KeepAlive != "30s" ||
-		cfg.Zones[0].Core.SlowStart != 0 {
-		t.Errorf("node %+v, slow start %v", node, cfg.Zones[0].Core.SlowStart)
+	if node.Arch != "arm64" || node.Accelerator != "gpu-t4" || len(node.Tags) != 2 || node.KeepAlive != "30s" {
+		t.Errorf("node %+v", node)
 	}
 	if _, err := Read(
 		strings.NewReader(

@@ -104,26 +104,6 @@ func TestFileOfAnotherVersion(t *testing.T) {
 	}
 }
 
-// Schedulers that do not know a setting get no function that has it.
-func TestOldSchedulersGetWhatTheyRead(t *testing.T) {
-	c, _ := newCache(t, nil)
-	forking, published := function("forking"), function("f")
-	forking.Package, forking.Interpreter, forking.Handler, forking.Concurrency = api.PackageZip, "python3", "a.b", 2
-	published.Version, published.Extras = 9, forking.Extras
-	c.change([]api.Function{function("f"), forking},
-		map[string]api.Published{"t/f": {Versions: []api.Function{published}}}, nil)
-	for reads, want := range map[int][2]int{4: {1, 0}, 5: {2, 1}} {
-		if ch := c.page("", reads); len(ch.Functions) != want[0] || len(ch.Published) != want[1] {
-			t.Errorf("a scheduler that reads %d gets %d functions and the published versions of %d, want %d", reads,
-				len(ch.Functions), len(ch.Published), want)
-		}
-	}
-	save(c)
-	if s, err := c.file.read(); err != nil || s.Version != 5 || len(s.Functions) != 2 {
-		t.Errorf("file of version %d with %d functions: %v", s.Version, len(s.Functions), err)
-	}
-}
-
 // A site deletes copies of artifacts that no function needs, but only while it knows all functions.
 func TestUnusedCopiesAreDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

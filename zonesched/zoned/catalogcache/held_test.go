@@ -311,23 +311,6 @@ func TestInvalidAccessIsNotIndexed(t *testing.T) {
 	}
 }
 
-func TestWhatRestricts(t *testing.T) {
-	state := func(s api.TenantState) *api.Account { return &api.Account{State: s} }
-	limits := func(l api.TenantLimits) *api.Account { return &api.Account{State: api.TenantActive, Limits: l} }
-	running := func(n int) *api.Account { return limits(api.TenantLimits{MaxRunning: n}) }
-	zones := func(z ...string) *api.Account { return limits(api.TenantLimits{Zones: z}) }
-	for i, c := range [][2]*api.Account{ // the second restricts the first, and never the other way around
-		{nil, state(api.TenantSuspended)}, {state(api.TenantActive), state(api.TenantDeleting)},
-		{state(api.TenantSuspended), state(api.TenantDeleting)}, {state(api.TenantDeleted), state(api.TenantDeleting)},
-		{running(0), running(9)}, {running(9), running(8)}, {nil, limits(api.TenantLimits{StoredBytes: 1})},
-		{zones(), zones("a")}, {zones("a", "b"), zones("a")},
-	} {
-		if !restricts(c[0], c[1]) || restricts(c[1], c[0]) || restricts(c[1], c[1]) {
-			t.Errorf("case %d", i)
-		}
-	}
-}
-
 // BenchmarkPeerLoad is what a scheduler does to send 20,000 tokens to a peer.
 func BenchmarkPeerLoad(b *testing.B) {
 	c, _ := newCache(b, nil)
@@ -338,7 +321,7 @@ func BenchmarkPeerLoad(b *testing.B) {
 		var got []api.Resource
 		pages := 0
 		for after, more := "", true; more; pages++ {
-			ch := c.resourcePage(after, catalog.LogVersion)
+			ch := c.resourcePage(after)
 			got, after, more = slices.Concat(got, ch.Resources), ch.Resources[len(ch.Resources)-1].Key(), ch.More
 		}
 		if b.ReportMetric(float64(pages), "pages"); len(got) != 20_000 {

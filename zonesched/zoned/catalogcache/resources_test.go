@@ -40,7 +40,7 @@ func TestPeersGetResourcesInPages(t *testing.T) {
 	c.changeResources(largeSecrets(60))
 	got := 0
 	for after, more := "", true; more; {
-		ch := c.page(resourceCursor+after, 4)
+		ch := c.page(resourceCursor + after)
 		if b, err := wire.Encode(ch); err != nil || len(b) > maxPageBytes {
 			t.Fatalf("a page of %d bytes: %v", len(b), err)
 		}

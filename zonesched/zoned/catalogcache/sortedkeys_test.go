@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
 
 func TestTenantsWithSimilarNamesAndPagesStayApart(t *testing.T) {
@@ -33,7 +32,7 @@ func TestTenantsWithSimilarNamesAndPagesStayApart(t *testing.T) {
 	}
 	var paged []string
 	for after, more := "", true; more; {
-		page := c.page(after, catalog.LogVersion)
+		page := c.page(after)
 		for i := range page.Functions {
 			after = page.Functions[i].ID()
 			paged = append(paged, after)

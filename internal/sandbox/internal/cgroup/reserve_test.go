@@ -138,17 +138,6 @@ func TestSharedGroupComesAndGoes(t *testing.T) {
 	}
 }
 
-func TestCleanRemovesGroupsOfOlderReleases(t *testing.T) {
-	p := open(t)
-	old := filepath.Join(p.location.memory, p.prefix+"1-1")
-	if err := errors.Join(os.Mkdir(old, 0o755), p.Clean()); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Remove(old); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the group is left: %v", err)
-	}
-}
-
 // A pod's limit is on an ancestor of the container's cgroup.
 func TestLimitsOfAncestorsInV2(t *testing.T) {
 	root := t.TempDir()
