@@ -197,7 +197,7 @@ func ModelFunction(model string) string {
 func FunctionOf(tenant string, m *ServedModel) Function {
 	return Function{
 		Tenant: tenant, Name: ModelFunction(m.ID), Runtime: RuntimeModel, MemoryMB: min(max(m.MemoryMB, 1), maxMemoryMB),
-		Timeout: MaxTimeout, Extras: Extras{Model: m.ID},
+		Timeout: MaxTimeout, Model: m.ID,
 	}
 }
 

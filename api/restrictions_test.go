@@ -68,11 +68,11 @@ func TestFloorRejectsWhatItWouldHaveToIsolate(t *testing.T) {
 		f                    Function
 		open, atFloor, below bool // whether it runs there
 	}{
-		"isolated":   {Function{Runtime: RuntimeProcess, Extras: Extras{Isolated: true}}, true, true, false},
-		"on request": {Function{Runtime: RuntimeProcess, Extras: Extras{Isolation: IsolationProcess}}, true, false, false},
+		"isolated":   {Function{Runtime: RuntimeProcess, Isolated: true}, true, true, false},
+		"on request": {Function{Runtime: RuntimeProcess, Isolation: IsolationProcess}, true, false, false},
 		"of 0.2.0":   {Function{Runtime: RuntimeProcess}, true, false, false},
 		"WASM":       {Function{Runtime: RuntimeWasm}, true, true, true},
-		"tenancy":    {Function{Extras: Extras{Kept: map[string]string{KeptTenancy: "{}"}}}, false, false, false},
+		"tenancy":    {Function{Kept: map[string]string{KeptTenancy: "{}"}}, false, false, false},
 	} {
 		for r, runs := range map[*Restrictions]bool{nil: c.open, floor: c.atFloor, below: c.below} {
 			if why := r.Forbids(&c.f); (why == "") != runs {

@@ -8,7 +8,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-func logPage(lines ...wire.LogLine) wire.LogPage { return wire.LogPage{Logs: wire.Logs{Lines: lines}} }
+func logPage(lines ...wire.LogLine) wire.LogPage { return wire.LogPage{Lines: lines} }
 
 func logTexts(page *wire.LogPage) (texts []string) {
 	for _, l := range page.Lines {

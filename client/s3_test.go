@@ -36,7 +36,7 @@ func TestOlderGatewayRejectsAnS3Store(t *testing.T) {
 		w.WriteHeader(http.StatusBadRequest)
 		_, _ = io.WriteString(w, `{"code": "invalid", "message": "invalid: body: json: unknown field \"s3\""}`)
 	})
-	_, err := c.Deploy(t.Context(), client.Function{Name: "f", Extras: api.Extras{S3: "minio"}}, "")
+	_, err := c.Deploy(t.Context(), client.Function{Name: "f", S3: "minio"}, "")
 	if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "older release") {
 		t.Errorf("got %v", err)
 	}

@@ -225,7 +225,7 @@ func (z *Zone) downloadsReported(now time.Time, n *node, hb *wire.Heartbeat) {
 		if r.State == wire.DownloadRunning && !hb.Draining && h != nil && h.fn != nil && n.code.of(h) == nil {
 			z.fleet.addDownload(&download{
 				id: r.ID, h: h, to: n, source: z.fleet.byName[r.Source], began: now, bytes: h.fn.codeBytes(),
-				progress: progress{received: r.Bytes},
+				received: r.Bytes,
 			})
 		}
 	}

@@ -224,7 +224,7 @@ func TestZoneSpeed(t *testing.T) {
 			t.Errorf("%s: ratio %v, want %v until it expires", name, got, c.want)
 		}
 		for i := range 2 * maxSpeedFunctions {
-			s.update(t0, fmt.Sprint("other", i), &remote{speed: speed{lnRatio: ewma{n: 1}}})
+			s.update(t0, fmt.Sprint("other", i), &remote{lnRatio: ewma{n: 1}})
 		}
 		if len(s.functions) != maxSpeedFunctions {
 			t.Errorf("%d functions are remembered", len(s.functions))

@@ -146,7 +146,7 @@ func TestFullZoneAvoidsFragments(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := policy.Call{DeadlineMs: math.Inf(1), Reserved: -1, Load: policy.Load{Nodes: 2, Slots: 4, Waiting: 10}}
+	c := policy.Call{DeadlineMs: math.Inf(1), Reserved: -1, Nodes: 2, Slots: 4, Waiting: 10}
 	k := policy.Candidate{
 		Free: true, Sandbox: api.SandboxWarm, Est: api.Estimate{Mu: math.Log(100), Sigma: .1, UpperMs: 150},
 	}

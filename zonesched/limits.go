@@ -253,8 +253,8 @@ func (z *Zone) release(now time.Time, c *call, out []Action) []Action {
 // releaseAll releases held calls, as far as their limits allow. It runs after each step.
 func (z *Zone) releaseAll(now time.Time, out []Action) []Action {
 	ls := &z.fleet.limits
-	for i := len(ls.holding) - 1; i >= 0; i-- { // backwards, since the last one replaces a removed one
-		l := ls.holding[i]
+	for _, l := range slices.Backward(ls.holding) { // backwards, since the last one replaces a removed one
+
 		for len(l.held) > 0 && l.hasCapacity() && z.countsAll(now) {
 			out = z.release(now, l.nextHeld(now), out)
 		}

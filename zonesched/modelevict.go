@@ -82,8 +82,8 @@ func (fl *fleet) modelVictims(now time.Time, n *node, f *function) (out []*holdi
 		}
 		out, short, over = append(out, victim.h), short-victim.memMB, over-1
 	}
-	for i := len(out) - 1; i >= 0; i-- {
-		if s := n.sandbox(out[i]); i >= replaced && short+s.memMB <= 0 && over < 0 { // a later victim is large enough
+	for i, o := range slices.Backward(out) {
+		if s := n.sandbox(o); i >= replaced && short+s.memMB <= 0 && over < 0 { // a later victim is large enough
 			out, short, over = slices.Delete(out, i, i+1), short+s.memMB, over+1
 		} else {
 			lossMs, waitMs = lossMs+n.unloadMs(now, s), max(waitMs, n.idleInMs(now, s))

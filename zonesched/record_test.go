@@ -52,7 +52,7 @@ func TestOverwrittenEndsAreCounted(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.Records = 4 })
 	b.node("n1", 1, 1)
 	_, next, _ := b.view().Ended(0, 10)
-	for _, id := range strings.Fields("a b c d e f") {
+	for id := range strings.FieldsSeq("a b c d e f") {
 		b.invoke(id, "f")
 		b.done(id, "n1")
 	}
@@ -71,7 +71,7 @@ func TestLongAndRefusedCallsAreRecorded(t *testing.T) {
 	b.node("n1", 2, 2)
 	_, next, _ := b.view().Ended(0, 10)
 	b.invoke("long", "f")
-	for _, id := range strings.Fields("a b c d e f") {
+	for id := range strings.FieldsSeq("a b c d e f") {
 		b.invoke(id, "f")
 		b.done(id, "n1")
 	}
@@ -101,7 +101,7 @@ func TestLongAndRefusedCallsAreRecorded(t *testing.T) {
 func TestCallsUnderWayAreFoundWithoutRecord(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.Records = 4 })
 	b.node("n1", 2, 2)
-	for _, id := range strings.Fields("runs busy waits") {
+	for id := range strings.FieldsSeq("runs busy waits") {
 		b.invoke(id, "f", func(i *api.Invocation) { i.Priority = 8 })
 	}
 	for i := range 6 {

@@ -279,8 +279,8 @@ func (z *Zone) adopt(now time.Time, n *node, hb *wire.Heartbeat) {
 			z.term.Inherit(now, r.ID, r.Key, n.inherited(r.Attempt, r.Forwarded))
 		}
 	}
-	for i := len(n.running) - 1; i >= 0; i-- {
-		r := n.running[i]
+	for i, r := range slices.Backward(n.running) {
+
 		if seen[r.id] {
 			continue
 		}
@@ -298,8 +298,8 @@ func (z *Zone) adopt(now time.Time, n *node, hb *wire.Heartbeat) {
 // endLost frees the slots of calls that are no longer in a report, if an earlier leader sent them or this one has
 // abandoned them.
 func (n *node) endLost(now time.Time, hb *wire.Heartbeat) {
-	for i := len(n.running) - 1; i >= 0; i-- {
-		r := n.running[i]
+	for i, r := range slices.Backward(n.running) {
+
 		if r.adopted && r.seq <= hb.SeenSeq && !hb.Runs(r.id) {
 			n.end(now, i)
 		}

@@ -66,7 +66,7 @@ func (l *routeList) find(hash uint32) *listedRoute {
 	if len(l.routes) == maxListedRoutes {
 		l.routes = slices.Delete(l.routes, rarest, rarest+1)
 	}
-	l.routes = append(l.routes, listedRoute{ZoneRoute: api.ZoneRoute{Hash: hash}})
+	l.routes = append(l.routes, listedRoute{Hash: hash})
 	return &l.routes[len(l.routes)-1]
 }
 

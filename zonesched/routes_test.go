@@ -34,8 +34,8 @@ func TestRoutesAreListed(t *testing.T) {
 		})
 	}
 	want := []api.ZoneRoute{
-		{Hash: 1, Route: api.Route{Template: "GET /a", Calls: 2, RunMs: 1}},
-		{Hash: 2, Route: api.Route{Template: "GET /b/*", Calls: 1, RunMs: 102, KeyMissMs: 2 + 100*float64(api.KeyMissing)}},
+		{Hash: 1, Template: "GET /a", Calls: 2, RunMs: 1},
+		{Hash: 2, Template: "GET /b/*", Calls: 1, RunMs: 102, KeyMissMs: 2 + 100*float64(api.KeyMissing)},
 	}
 	if got := b.view().Routes("t/f"); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)

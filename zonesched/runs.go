@@ -47,7 +47,7 @@ func (all *versionRuns) of(version uint64) *api.Runs {
 	if n := len(*all); n > 0 && (*all)[n-1].Version == version {
 		return &(*all)[n-1].Runs
 	}
-	runs := countedVersion{Runs: api.Runs{Version: version}}
+	runs := countedVersion{Version: version}
 	if i := slices.IndexFunc(*all, func(r countedVersion) bool { return r.Version == version }); i >= 0 {
 		runs = (*all)[i]
 		*all = slices.Delete(*all, i, i+1)

@@ -219,7 +219,7 @@ func (fl *fleet) failedOn(now time.Time, f *function, n *node, failure failedCal
 		return
 	}
 	if !isSuspect || o.boot != n.seq.boot {
-		o = outlier{suspicion: suspicion{boot: n.seq.boot, usual: s.usual}}
+		o = outlier{boot: n.seq.boot, usual: s.usual}
 	}
 	if o.failures == 0 {
 		o.failingSince = now
@@ -362,8 +362,8 @@ func (fl *fleet) acquitNode(name string) {
 func (fl *fleet) reviewEjections(now time.Time) {
 	fl.avoiding = slices.DeleteFunc(fl.avoiding, func(f *function) bool {
 		s := &f.sick
-		for i := len(s.avoided) - 1; i >= 0; i-- {
-			n := s.avoided[i]
+		for _, n := range slices.Backward(s.avoided) {
+
 			o := f.outliers[n]
 			hasServed := s.successes >= o.successes+ejectSuccesses || now.Sub(o.until) >= maxExtension
 			switch {

@@ -194,7 +194,7 @@ func (p *player) line(line string) {
 		p.tell(p.step(&Event{Kind: EvCancel, ID: w[1]}))
 	case "explain":
 		d, _ := p.view().Decision(w[1])
-		for _, l := range strings.Split(strings.TrimSpace(d.Explain()), "\n") {
+		for l := range strings.SplitSeq(strings.TrimSpace(d.Explain()), "\n") {
 			fmt.Fprintln(&p.out, "  |", l)
 		}
 	default:

@@ -44,8 +44,8 @@ func TestClaimsAreChecked(t *testing.T) {
 // fields are a message's names on the wire.
 func fields(t reflect.Type) []string {
 	var out []string
-	for i := range t.NumField() {
-		if name, _, _ := strings.Cut(t.Field(i).Tag.Get("msgpack"), ","); name != "" {
+	for field := range t.Fields() {
+		if name, _, _ := strings.Cut(field.Tag.Get("msgpack"), ","); name != "" {
 			out = append(out, name)
 		}
 	}

@@ -106,7 +106,7 @@ func printColumns(b *strings.Builder, t [][]string, widths []int, keys, from, to
 	for _, r := range t {
 		for line, more := 0, true; more; line++ {
 			more = false
-			s := ""
+			var s strings.Builder
 			for at, i := range cols {
 				cell := []string{r[i]}
 				if utf8.RuneCountInString(r[i]) > widths[i] {
@@ -117,11 +117,11 @@ func printColumns(b *strings.Builder, t [][]string, widths []int, keys, from, to
 					text = cell[line]
 				}
 				more = more || line+1 < len(cell)
-				if s += text; at < len(cols)-1 {
-					s += strings.Repeat(" ", max(widths[i]-utf8.RuneCountInString(text), 0)+gap)
+				if s.WriteString(text); at < len(cols)-1 {
+					s.WriteString(strings.Repeat(" ", max(widths[i]-utf8.RuneCountInString(text), 0)+gap))
 				}
 			}
-			b.WriteString(s + "\n")
+			b.WriteString(s.String() + "\n")
 		}
 	}
 }

@@ -143,9 +143,8 @@ func showEnding(cmd *cobra.Command, g *globals, d *deploy.Deployer, name string,
 	if g.output != "json" {
 		return nil
 	}
-	return showOutcome(cmd, g, &rollout.Group{Report: rollout.Report{
-		Outcome: rollout.Aborted, Reason: last.Detail, Rollouts: []api.Rollout{{Function: name, Candidate: last.Candidate}},
-	}}, nil)
+	return showOutcome(cmd, g, &rollout.Group{
+		Outcome: rollout.Aborted, Reason: last.Detail, Rollouts: []api.Rollout{{Function: name, Candidate: last.Candidate}}}, nil)
 }
 
 func abortRollout(cmd *cobra.Command, g *globals, group *rollout.Group) error {

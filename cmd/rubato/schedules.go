@@ -287,11 +287,12 @@ func nextTicks(s *client.Schedule) string {
 	if s.Paused {
 		return fmt.Sprintf("It is paused. To resume it: rubato schedule resume %s\n", s.Name)
 	}
-	text := fmt.Sprintf("Next ticks (%s):\n", cmp.Or(s.TimeZone, "UTC"))
+	var text strings.Builder
+	text.WriteString(fmt.Sprintf("Next ticks (%s):\n", cmp.Or(s.TimeZone, "UTC")))
 	for _, t := range s.Next {
-		text += fmt.Sprintf("  %s %s\n", t.Format("Mon"), tickTime(t))
+		text.WriteString(fmt.Sprintf("  %s %s\n", t.Format("Mon"), tickTime(t)))
 	}
-	return text
+	return text.String()
 }
 
 // printSchedulesOf names the schedules that call a function.

@@ -11,9 +11,8 @@ import (
 )
 
 func shopSource(zones ...api.SourceStatus) *client.Source {
-	return &client.Source{Name: "s", Zones: zones, EventSource: api.EventSource{
-		Broker: "shop", Topics: []string{"a,b", "c"}, Function: "f", Zone: api.AllZones,
-	}}
+	return &client.Source{Name: "s", Zones: zones,
+		Broker: "shop", Topics: []string{"a,b", "c"}, Function: "f", Zone: api.AllZones}
 }
 
 func TestASourceRowSumsItsZones(t *testing.T) {

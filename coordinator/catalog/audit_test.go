@@ -125,7 +125,7 @@ func TestAuditDescribesChangesWithoutSecrets(t *testing.T) {
 		"token.revoke acme/0000000000000000 0 ci, role deploy",
 		"issuer.set /ci 0 https://ci.example, audience rubato; read of acme if repo=shop",
 	}
-	got := audited(t, s.c, AuditRequest{AuditQuery: api.AuditQuery{Limit: 4}})
+	got := audited(t, s.c, AuditRequest{Limit: 4})
 	if diff := cmp.Diff(want, auditLines(got)); diff != "" {
 		t.Error(diff)
 	}
@@ -134,7 +134,7 @@ func TestAuditDescribesChangesWithoutSecrets(t *testing.T) {
 			t.Errorf("%+v lacks its stamp", r)
 		}
 	}
-	recent := audited(t, s.c, AuditRequest{AuditQuery: api.AuditQuery{Tenant: "acme", SinceMs: got[11].UnixMs, Limit: 2}})
+	recent := audited(t, s.c, AuditRequest{Tenant: "acme", SinceMs: got[11].UnixMs, Limit: 2})
 	if diff := cmp.Diff(slices.Concat(want[11:12], want[13:18]), auditLines(recent)); diff != "" {
 		t.Error(diff)
 	}
@@ -164,7 +164,7 @@ func TestAFloodDisplacesOnlyItsTenantsRecords(t *testing.T) {
 		}
 	}
 	count := func(tenant string) int {
-		return len(audited(t, s.c, AuditRequest{AuditQuery: api.AuditQuery{Tenant: tenant}}))
+		return len(audited(t, s.c, AuditRequest{Tenant: tenant}))
 	}
 	s.setAccount(api.TenantActive, api.TenantLimits{})
 	act(s, "calm", 10)
@@ -205,7 +205,7 @@ func TestANewTenantDoesNotSeeItsPredecessor(t *testing.T) {
 	for _, state := range []api.TenantState{api.TenantDeleting, api.TenantDeleted, api.TenantActive} {
 		s.setAccount(state, api.TenantLimits{})
 	}
-	q := AuditRequest{AuditQuery: api.AuditQuery{Tenant: "acme"}}
+	q := AuditRequest{Tenant: "acme"}
 	if got := auditLines(audited(t, s.c, q)); !slices.Equal(got, []string{"tenant.create acme/acme 0"}) {
 		t.Errorf("the tenant sees %q", got)
 	}
@@ -235,7 +235,7 @@ func TestRestoredRecordsAreMerged(t *testing.T) {
 	forged := api.AuditRecord{UnixMs: 999, Revision: s.i + 2, Verified: true, Action: "token.create"}
 	s.ok(Command{Kind: RestoreAudit, Records: []api.AuditRecord{forged}, Stamp: &Stamp{}})
 	s.ok(Command{Kind: Restart, Tenant: "acme", Name: "f", Stamp: &Stamp{UnixMs: 999}})
-	got = audited(t, s.c, AuditRequest{AuditQuery: api.AuditQuery{SinceMs: 999}})
+	got = audited(t, s.c, AuditRequest{SinceMs: 999})
 	if len(got) != 2 || got[0].Verified || got[1].Action != "function.restart" {
 		t.Errorf("got %+v", got)
 	}

@@ -10,7 +10,7 @@ import (
 func TestPinnedZones(t *testing.T) {
 	f := &FunctionVersions{Tenant: "t", Name: "f", Published: []uint64{1}}
 	for i, zone := range []string{"published", "replaced", "current"} {
-		f.Versions = append(f.Versions, api.Function{Version: uint64(i + 1), Extras: api.Extras{Sites: []string{zone}}})
+		f.Versions = append(f.Versions, api.Function{Version: uint64(i + 1), Sites: []string{zone}})
 	}
 	account := &api.Account{Limits: api.TenantLimits{Zones: []string{"limit"}}}
 	c := New()

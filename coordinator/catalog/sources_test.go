@@ -62,7 +62,7 @@ func TestChangesOfSourcesAreAudited(t *testing.T) {
 		"source.set acme/s 0 f from broker plant in zone core with secret LOGIN: a/+", "source.pause acme/s 0",
 		"source.resume acme/s 0", "source.delete acme/s 0", "source.set acme/s 0 f from broker plant in all zones: a/+",
 	}
-	got := audited(t, s.c, AuditRequest{AuditQuery: api.AuditQuery{Limit: 4}})
+	got := audited(t, s.c, AuditRequest{Limit: 4})
 	if diff := cmp.Diff(want, auditLines(got)); diff != "" {
 		t.Error(diff)
 	}

@@ -199,9 +199,8 @@ func (l *Log) peersWithState() (peers []string) {
 			continue
 		}
 		go func() { // it exits after rpcTimeout, even if this replica stops
-			ask := &raft.RequestPreVoteRequest{RPCHeader: raft.RPCHeader{
-				ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.cfg.ID), Addr: []byte(l.cfg.Peers[l.cfg.ID]),
-			}}
+			ask := &raft.RequestPreVoteRequest{
+				ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.cfg.ID), Addr: []byte(l.cfg.Peers[l.cfg.ID])}
 			var resp raft.RequestPreVoteResponse
 			if err := l.streams.RequestPreVote(s.ID, s.Address, ask, &resp); err != nil || resp.Term > 0 {
 				replies <- string(s.ID)

@@ -59,7 +59,7 @@ func heartbeat(t *testing.T, wrap bool) (fast bool) {
 		}
 	}()
 	req := raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, Addr: []byte("leader")}, Term: 2,
+		ProtocolVersion: raft.ProtocolVersionMax, Addr: []byte("leader"), Term: 2,
 	}
 	//lint:ignore SA1019 part of what makes it a heartbeat
 	req.Leader = req.Addr //nolint:staticcheck // golangci-lint does not read the line above

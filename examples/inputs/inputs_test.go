@@ -47,7 +47,7 @@ func TestTextSizes(t *testing.T) {
 func TestTextIsZipfian(t *testing.T) {
 	count := map[string]int{}
 	total := 0
-	for _, w := range bytes.Fields(read(t, inputs.Text(4, 4<<20))) {
+	for w := range bytes.FieldsSeq(read(t, inputs.Text(4, 4<<20))) {
 		count[string(w)]++
 		total++
 	}

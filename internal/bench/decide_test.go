@@ -16,7 +16,7 @@ func TestDecisionAllocatesNothing(t *testing.T) {
 	for _, x := range r.Results {
 		got[x.Name] = x.Value
 	}
-	for _, name := range strings.Fields("allocs p50_us p99_us p999_us per_s") {
+	for name := range strings.FieldsSeq("allocs p50_us p99_us p999_us per_s") {
 		if _, ok := got["n100."+name]; !ok {
 			t.Errorf("no %s in %v", name, r.Results)
 		}

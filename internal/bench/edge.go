@@ -63,7 +63,7 @@ func Edge(ctx context.Context, o EdgeOptions) (*EdgeResult, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	r := &EdgeResult{Report: Report{Bench: "edge", Env: Environment()}}
+	r := &EdgeResult{Bench: "edge", Env: Environment()}
 	scenes := slices.DeleteFunc(edgeScenes(), func(s edgeScene) bool {
 		return (len(o.Only) > 0 || HasSmallSites(s.name)) && !slices.Contains(o.Only, s.name)
 	})

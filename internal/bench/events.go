@@ -91,7 +91,7 @@ func Events(ctx context.Context, o EventsOptions) (*EventsResult, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	r := &EventsResult{Report: Report{Bench: "events", Env: Environment()}}
+	r := &EventsResult{Bench: "events", Env: Environment()}
 	var kinds []string
 	for _, kind := range EventBrokers() {
 		switch why := o.unavailable(kind); {

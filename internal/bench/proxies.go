@@ -118,7 +118,7 @@ func Proxies(ctx context.Context, o ProxiesOptions) (*ProxiesResult, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	r := &ProxiesResult{Report: Report{Bench: "proxies", Env: Environment()}}
+	r := &ProxiesResult{Bench: "proxies", Env: Environment()}
 	programs, err := findProxies(&r.Report)
 	if err != nil {
 		return nil, err

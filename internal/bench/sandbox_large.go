@@ -84,7 +84,7 @@ func (o *SandboxOptions) largeFunction(dir, interpreter string, version uint64) 
 		Tenant: "default", Name: interpreter + "-large", Version: version, Runtime: api.RuntimeProcess, MemoryMB: 128,
 		Timeout: time.Minute, Env: map[string]string{"STAGE": "bench"},
 		Artifact: api.SHA256(content), ArtifactBytes: int64(len(content)),
-		Extras: api.Extras{Package: api.PackageZip, Interpreter: interpreter, Handler: "app.handler", Isolated: true},
+		Package: api.PackageZip, Interpreter: interpreter, Handler: "app.handler", Isolated: true,
 	}
 	return fn, errors.Join(fn.Validate(), os.WriteFile(filepath.Join(dir, fn.Artifact), content, 0o444))
 }

@@ -22,19 +22,19 @@ const control = "control"
 func demoScenes() []scene {
 	return []scene{{
 		name: "imports", about: "6 functions with 1.5 s of imports; not all fit on each node",
-		traffic: traffic{perS: 1.5, routes: []trafficRoute{{"/", 1, 200}}, spread: .4},
-		app:     standin.Config{StartMs: 1500, HoldMB: 16}, functions: 6, memoryMB: 44, nodes: 3, nodeMemoryMB: 132,
+		perS: 1.5, routes: []trafficRoute{{"/", 1, 200}}, spread: .4,
+		app: standin.Config{StartMs: 1500, HoldMB: 16}, functions: 6, memoryMB: 44, nodes: 3, nodeMemoryMB: 132,
 	}, {
 		name: "routes", about: "health checks of 3 ms queue behind reports of 800 ms, at load 0.8",
-		traffic:   traffic{perS: 11.5, routes: []trafficRoute{{"/health", 3, 3}, {"/report", 1, 800}}, spread: .1},
+		perS: 11.5, routes: []trafficRoute{{"/health", 3, 3}, {"/report", 1, 800}}, spread: .1,
 		functions: 1, memoryMB: 48, nodes: 1, nodeMemoryMB: 144,
 	}, {
 		name: "customers", about: "20 ms, plus 200 ms to load one of 36 customers; 3 fit in a sandbox",
-		traffic: traffic{perS: 12, routes: []trafficRoute{{"/", 1, 20}}, spread: .1, customers: 36, skew: .5},
-		app:     standin.Config{Customers: 3, LoadMs: 200}, functions: 1, memoryMB: 48, nodes: 2, nodeMemoryMB: 192,
+		perS: 12, routes: []trafficRoute{{"/", 1, 20}}, spread: .1, customers: 36, skew: .5,
+		app: standin.Config{Customers: 3, LoadMs: 200}, functions: 1, memoryMB: 48, nodes: 2, nodeMemoryMB: 192,
 	}, {
 		name: control, about: "50 ms and always warm, so all policies must tie",
-		traffic:   traffic{perS: 3, routes: []trafficRoute{{"/", 1, 50}}},
+		perS: 3, routes: []trafficRoute{{"/", 1, 50}},
 		functions: 1, memoryMB: 48, nodes: 1, nodeMemoryMB: 192,
 	}}
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/examples/inputs"
@@ -109,11 +110,12 @@ func pictures(prefix string, n, width, height int) (out []Object) {
 
 // Page returns a payload for the function that renders pages.
 func Page(rng *rand.Rand) string {
-	s := "orders\n"
+	var s strings.Builder
+	s.WriteString("orders\n")
 	for i := range 10 + rng.IntN(20) {
-		s += fmt.Sprintf("item %d\t%d\n", i, rng.IntN(1000))
+		s.WriteString(fmt.Sprintf("item %d\t%d\n", i, rng.IntN(1000)))
 	}
-	return s
+	return s.String()
 }
 
 // rampUp is the time in which the load grows linearly from nothing to its full rate. Without it, the cold starts of all

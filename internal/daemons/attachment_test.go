@@ -11,7 +11,7 @@ import (
 // attachments reads servers that are separated by spaces.
 func attachments(text string) ([]Attachment, error) {
 	var list []Attachment
-	for _, s := range strings.Fields(text) {
+	for s := range strings.FieldsSeq(text) {
 		var a Attachment
 		if err := a.UnmarshalText([]byte(s)); err != nil {
 			return nil, err

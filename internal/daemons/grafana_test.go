@@ -59,7 +59,7 @@ func TestMetricsThatAreNamedExist(t *testing.T) {
 	defer cancel()
 	exported := map[string]map[string][]string{} // metric, label, values
 	labels := map[string]bool{"instance": true}  // Prometheus adds it
-	for _, line := range strings.Split(scraped(ctx, t), "\n") {
+	for line := range strings.SplitSeq(scraped(ctx, t), "\n") {
 		m := metricRE.FindStringSubmatch(line)
 		if m == nil || strings.HasPrefix(line, "#") {
 			continue
@@ -117,7 +117,7 @@ func deployWithS3(ctx context.Context, t *testing.T, url string) {
 	t.Helper()
 	const code = "#!/bin/sh\n"
 	f := client.Function{
-		Name: "f", Runtime: api.RuntimeProcess, Artifact: api.SHA256([]byte(code)), Extras: api.Extras{S3: "minio"},
+		Name: "f", Runtime: api.RuntimeProcess, Artifact: api.SHA256([]byte(code)), S3: "minio",
 		WithMaxRunning: new(1),
 	}
 	c, err := client.New([]string{url})

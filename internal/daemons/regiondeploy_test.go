@@ -44,7 +44,7 @@ func TestNewCodeIsCheckedWhereItWasNotUploaded(t *testing.T) {
 		return nil
 	})
 	for release, f := range []client.Function{
-		{Name: "warm", MinWarm: 1}, {Name: "warm", MinWarm: 1}, {Name: "pinned", Extras: api.Extras{Sites: []string{"shop"}}},
+		{Name: "warm", MinWarm: 1}, {Name: "warm", MinWarm: 1}, {Name: "pinned", Sites: []string{"shop"}},
 	} {
 		f.Runtime, f.MemoryMB = api.RuntimeProcess, 256
 		f.Artifact = artifact(ctx, t, eu.Client, upperFile(t, t.TempDir(), release))

@@ -63,8 +63,8 @@ func TestNodesCacheTheStoresInTheirSettings(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "downloader")
 	must(t, os.WriteFile(file, []byte(downloader), 0o600))
 	for _, name := range []string{"open", "theirs", "missing"} {
-		f := client.Function{Name: name, Runtime: api.RuntimeProcess, Artifact: artifact(ctx, t, c, file)}
-		f.S3 = name
+		f := client.Function{Name: name, Runtime: api.RuntimeProcess, Artifact: artifact(ctx, t, c, file),
+			S3: name}
 		_, err := c.Deploy(ctx, f, "")
 		must(t, err)
 	}

@@ -103,8 +103,8 @@ func TestSecrets(t *testing.T) {
 	must(t, err)
 
 	b.set("1")
-	f := client.Function{Name: "f", Runtime: api.RuntimeProcess, Artifact: artifact(ctx, t, b.c, guest), MinWarm: 1}
-	f.Secrets = map[string]string{"PASSWORD": "db"}
+	f := client.Function{Name: "f", Runtime: api.RuntimeProcess, Artifact: artifact(ctx, t, b.c, guest), MinWarm: 1,
+		Secrets: map[string]string{"PASSWORD": "db"}}
 	if _, warnings, err := b.c.DeployChecked(ctx, f, ""); err != nil || len(warnings) > 0 {
 		t.Fatal(warnings, err)
 	}

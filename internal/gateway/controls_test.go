@@ -31,7 +31,7 @@ func TestOnlyADeploymentThatClosesAFunctionClosesItsAliases(t *testing.T) {
 		d.z.Versions = map[string]api.Published{"acme/open": {
 			Versions: []api.Function{d.z.Deployed["acme/open"]}, Aliases: []api.Alias{{Name: "live", Version: 1}},
 		}}
-		d.z.Put(api.Function{Tenant: "acme", Name: "open", Version: 2, Extras: api.Extras{Named: named}})
+		d.z.Put(api.Function{Tenant: "acme", Name: "open", Version: 2, Named: named})
 		for _, name := range []string{"open:1", "open:live"} {
 			d.want(d.do("POST", "/function/"+name+".acme", "", ""), status, "")
 		}

@@ -61,7 +61,7 @@ func TestOtherOrigins(t *testing.T) {
 func TestPagesWithTokens(t *testing.T) {
 	d := newFixture(t, "on")
 	d.z.Deployed["acme/f"] = api.Function{Tenant: "acme", Name: "f", Version: 1,
-		Extras: api.Extras{HTTP: &api.HTTP{Origins: []string{"https://app.example"}}}}
+		HTTP: &api.HTTP{Origins: []string{"https://app.example"}}}
 	const page, other = "Origin: https://app.example", "Origin: https://evil.example"
 	ask := "Access-Control-Request-Method: POST"
 	for _, c := range []struct {

@@ -321,8 +321,8 @@ func TestIDTokensFollowTheirIssuer(t *testing.T) {
 func TestPublicFunctionsGetNoTokensOfTheGateway(t *testing.T) {
 	t.Parallel()
 	d, issuer := newFixture(t, "on"), newTestIssuer(t)
-	f := api.Function{Tenant: "other", Name: "f", Version: 1}
-	f.HTTP = &api.HTTP{Public: true}
+	f := api.Function{Tenant: "other", Name: "f", Version: 1,
+		HTTP: &api.HTTP{Public: true}}
 	d.z.Deployed["other/f"] = f
 	d.want(d.do("PUT", "/v1/issuers/idp", opToken, issuer.settings("acme", api.RoleCall)), 200, "")
 	revoked := d.createToken(api.RoleCall, "")

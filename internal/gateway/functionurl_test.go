@@ -37,7 +37,7 @@ func (d *fixture) last() (inv *api.Invocation, e event) {
 // publish deploys acme/open, which everybody may call.
 func (d *fixture) publish(s api.HTTP) {
 	s.Public = true
-	d.z.Put(api.Function{Tenant: "acme", Name: "open", Version: 1, Extras: api.Extras{HTTP: &s}})
+	d.z.Put(api.Function{Tenant: "acme", Name: "open", Version: 1, HTTP: &s})
 }
 
 func TestFunctionsGetTheRequest(t *testing.T) {

@@ -59,11 +59,9 @@ func (g *Gateway) ServeNestedAPI(ctx context.Context, m *wire.NestedRequest, via
 	w := &bufferedResponse{header: http.Header{}, memory: g.Admission.Meter(m.Tenant, nil)}
 	defer w.memory.Release()
 	caller := &nestedCaller{
-		Identity: Identity{
-			Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1, Parent: parentOf(m),
-			Credential: "function " + m.Function,
-		},
-		requestID: newMarkedID(m.Function),
+		Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1, Parent: parentOf(m),
+		Credential: "function " + m.Function,
+		requestID:  newMarkedID(m.Function),
 	}
 	earlier := handover.FromContext(ctx).Earlier()
 	if earlier != nil {

@@ -21,8 +21,8 @@ func nestedFixture(t testing.TB, auth string) (d *fixture, send func(string, str
 	d.z.Put(
 		api.Function{Tenant: "acme", Name: "front", Version: 2, Extras: calls},
 		api.Function{Tenant: "acme", Name: "second", Version: 1, Extras: calls},
-		api.Function{Tenant: "acme", Name: "pinned", Version: 1, Extras: api.Extras{Calls: calls.Calls, Sites: []string{"x"}}},
-		api.Function{Tenant: "other", Name: "f", Version: 1, Extras: api.Extras{HTTP: &api.HTTP{Public: true}}},
+		api.Function{Tenant: "acme", Name: "pinned", Version: 1, Calls: calls.Calls, Sites: []string{"x"}},
+		api.Function{Tenant: "other", Name: "f", Version: 1, HTTP: &api.HTTP{Public: true}},
 	)
 	g := d.serve(t, d.deps())
 	return d, func(method, target string, change ...func(*wire.NestedRequest)) (*wire.NestedResponse, string) {

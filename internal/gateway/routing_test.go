@@ -15,9 +15,8 @@ func TestRoutesGuardEveryFunctionURL(t *testing.T) {
 	d, nested := nestedFixture(t, "on")
 	const origin = "https://a.example"
 	for _, web := range []*api.Web{{}, nil} {
-		d.z.Put(api.Function{Tenant: "acme", Name: "f", Version: 1, Extras: api.Extras{
-			Web: web, Routes: []string{"PUT /items/{id}", "GET /items/{id}"}, HTTP: &api.HTTP{Origins: []string{origin}},
-		}})
+		d.z.Put(api.Function{Tenant: "acme", Name: "f", Version: 1,
+			Web: web, Routes: []string{"PUT /items/{id}", "GET /items/{id}"}, HTTP: &api.HTTP{Origins: []string{origin}}})
 		for _, prefix := range urlPrefixes {
 			d.want(d.do("POST", prefix+"f/admin", acmeToken, ""), 404, "no route")
 			w := d.do("POST", prefix+"f/items/1", acmeToken, "", "Origin: "+origin)
@@ -46,7 +45,7 @@ func TestVersionsOfAnAliasGetTheirOwnEvents(t *testing.T) {
 	known := api.Published{
 		Aliases: []api.Alias{{Name: "live", Version: 1, Other: 2, OtherPermille: 500}},
 		Versions: []api.Function{{Tenant: "acme", Name: "f", Version: 1}, {
-			Tenant: "acme", Name: "f", Version: 2, Extras: api.Extras{EventFormat: "1.0", Routes: []string{"GET /a"}},
+			Tenant: "acme", Name: "f", Version: 2, EventFormat: "1.0", Routes: []string{"GET /a"},
 		}},
 	}
 	d.z.Versions["acme/f"] = known
@@ -62,7 +61,7 @@ func TestVersionsOfAnAliasGetTheirOwnEvents(t *testing.T) {
 
 func restFixture(t *testing.T, routes ...string) *fixture {
 	d := newFixture(t, "on")
-	d.z.Put(api.Function{Tenant: "acme", Name: "f", Version: 1, Extras: api.Extras{EventFormat: "1.0", Routes: routes}})
+	d.z.Put(api.Function{Tenant: "acme", Name: "f", Version: 1, EventFormat: "1.0", Routes: routes})
 	d.answers(`{"statusCode": 200}`)
 	return d
 }

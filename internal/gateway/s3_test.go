@@ -60,7 +60,7 @@ func TestHintsAreForTheVersionThatRuns(t *testing.T) {
 	published := api.Published{Aliases: []api.Alias{{Name: "live", Version: 2, Other: 3, OtherPermille: 500}}}
 	for version := uint64(2); version <= 3; version++ {
 		published.Versions = append(published.Versions,
-			api.Function{Tenant: "acme", Name: "f", Version: version, Extras: api.Extras{S3: stores[version]}})
+			api.Function{Tenant: "acme", Name: "f", Version: version, S3: stores[version]})
 	}
 	d.z.Versions["acme/f"] = published
 	for i := range 20 {

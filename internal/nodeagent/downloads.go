@@ -26,7 +26,7 @@ func (n *Node) download(m *wire.Download, out []Action) []Action {
 		d.ID = m.ID
 		return out
 	}
-	d := download{DownloadReport: wire.DownloadReport{ID: m.ID, Function: fnKey}}
+	d := download{ID: m.ID, Function: fnKey}
 	if m.Source != nil {
 		d.Source = m.Source.Node
 	}

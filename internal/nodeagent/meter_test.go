@@ -16,7 +16,7 @@ func (b *bed) wantUsage(calls int64, ran time.Duration) {
 	var want []meter.Row
 	if c := meter.Ran(ran, 100); ran > 0 {
 		c.Calls = calls
-		want = append(want, meter.Row{Name: meter.Name{Tenant: "t", Function: "f"}, Counts: c})
+		want = append(want, meter.Row{Tenant: "t", Function: "f", Counts: c})
 	}
 	used := b.n.TakeUsage(b.now)
 	got := slices.DeleteFunc(used.Rows(), func(r meter.Row) bool { return r.Calls+r.RunUs == 0 })
@@ -99,7 +99,7 @@ func TestCallerPaysForAModel(t *testing.T) {
 		b.n.meterExecution(m, &Event{Took: time.Second, HTTP: &api.HTTPResponse{Status: status}})
 	}
 	want := []meter.Row{{
-		Name: meter.Name{Tenant: "acme", Function: "model:llama:8b"}, Counts: meter.Counts{Calls: 1, RunUs: 1e6},
+		Tenant: "acme", Function: "model:llama:8b", Calls: 1, RunUs: 1e6,
 	}}
 	if used := b.n.TakeUsage(b.now); !slices.Equal(used.Rows(), want) {
 		t.Errorf("usage %+v, want %+v", used.Rows(), want)

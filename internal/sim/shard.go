@@ -47,7 +47,7 @@ type shard struct {
 func newShard(w *World, index int32) (*shard, error) {
 	z := &w.cfg.Zones[index]
 	seed := mix(w.cfg.Seed ^ mix(uint64(index)+1))
-	s := &shard{eventLoop: eventLoop{hash: foldBasis, zone: z.Core.Zone}, w: w, cfg: &w.cfg, index: index}
+	s := &shard{hash: foldBasis, zone: z.Core.Zone, w: w, cfg: &w.cfg, index: index}
 	s.specs = w.specs
 	s.regions = w.otherRegions(index)
 	s.wire(seed)

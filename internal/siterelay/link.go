@@ -185,7 +185,7 @@ func (l *link) sendAll() {
 }
 
 func (l *link) sendMessage(m *nats.Msg) {
-	passed, err := l.check(confine.Message{Request: confine.Request{Subject: m.Subject}, Data: m.Data})
+	passed, err := l.check(confine.Message{Subject: m.Subject, Data: m.Data})
 	if err != nil {
 		if m.Subject != wire.SubjectAnnounce { // a coordinator is meant to reply
 			l.publishReply(m.Reply, passed.Data)

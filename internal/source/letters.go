@@ -22,7 +22,7 @@ type letters struct {
 }
 
 func tooLarge(e *entry) *Letter {
-	l := &Letter{Failure: Failure{Code: api.CodeTooLarge, Reason: e.TooLarge}}
+	l := &Letter{Code: api.CodeTooLarge, Reason: e.TooLarge}
 	l.add(e)
 	return l
 }

@@ -41,7 +41,7 @@ func TestBatchesFitTheTimeout(t *testing.T) {
 		for range 4 {
 			r := Result{Ran: each * time.Duration(s.now)}
 			if r.Ran > 3*time.Second {
-				r = Result{Outcome: Failed, Ran: 3 * time.Second, Failure: Failure{Code: api.CodeDeadline}}
+				r = Result{Outcome: Failed, Ran: 3 * time.Second, Code: api.CodeDeadline}
 			}
 			s.observe(s.now, &r)
 			all = append(all, s.now)

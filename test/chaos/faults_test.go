@@ -37,21 +37,21 @@ var faults = []fault{
 	},
 	{
 		name: "kill-receiver", title: "a zone that runs another one's calls loses its leader every 10 s", late: .01,
-		options: options{full: true},
+		full: true,
 		inject: func(c *cluster, l *load) error {
 			return every(10*time.Second, 6, func() error { return killLeaders(l, c.zones[1]) })
 		},
 	},
 	{
 		name: "kill-both-ends", title: "a zone that forwards and its receiver lose their leaders every 10 s", late: .01,
-		options: options{full: true},
+		full: true,
 		inject: func(c *cluster, l *load) error {
 			return every(10*time.Second, 6, func() error { return killLeaders(l, c.zones...) })
 		},
 	},
 	{
 		name: "homes/kill-leader", title: "a home zone loses its leader every 10 s", late: .001,
-		options: options{homes: true, copies: rareFunctions},
+		homes: true, copies: rareFunctions,
 		inject: func(c *cluster, l *load) error { // no call that the other zone has accepted may fail
 			return every(10*time.Second, 8, func() error { return killLeaders(l, c.zones[1]) })
 		},
@@ -83,7 +83,7 @@ var faults = []fault{
 	},
 	{
 		name: "partition", title: "a leader is cut off the network for 10 s", late: .01,
-		options: options{apart: true},
+		apart: true,
 		inject: func(c *cluster, l *load) error {
 			return every(20*time.Second, 4, func() error {
 				z := c.zones[0]
@@ -103,11 +103,11 @@ var faults = []fault{
 	},
 	{
 		name: "broken-route", title: "the route between a leader and one of two standbys breaks for 20 s", late: .02,
-		options: options{site: true, apart: true}, inject: breakRoutes,
+		site: true, apart: true, inject: breakRoutes,
 	},
 	{
 		name: "full-disk", title: "the disk of NATS is full for 10 s, then NATS restarts", late: .5,
-		options: options{small: true},
+		small: true,
 		inject: func(c *cluster, l *load) error {
 			l.mark("disk full", "", "")
 			file := filepath.Join(c.disk(), "filler")
@@ -127,7 +127,7 @@ var faults = []fault{
 	},
 	{
 		name: "damaged-disk", title: "three machines restart with a damaged disk, one after another",
-		options: options{site: true}, inject: damageDisks,
+		site: true, inject: damageDisks,
 	},
 	{
 		name: "rolling-restart", title: "all schedulers restart, one after another", none: true,

@@ -15,7 +15,7 @@ import (
 // joinedSiteFault lets calls fail while the machine with the site's only NATS and etcd servers is down.
 var joinedSiteFault = fault{
 	name: "joined-site", title: "a joined site that forwards calls loses its link, its leader, and both", late: .2,
-	options: options{edge: 2, wholeSlots: true}, inject: failJoinedSite,
+	edge: 2, wholeSlots: true, inject: failJoinedSite,
 }
 
 // offlineTime is long enough for both sides to notice a cut, and for the site to retry the calls that it had forwarded.

@@ -164,14 +164,15 @@ func timeline(c *call, runs []run, events []event) string {
 		}
 		return fmt.Sprintf("%.3f", t.Sub(from.at).Seconds())
 	}
-	s := fmt.Sprintf(
+	var s strings.Builder
+	s.WriteString(fmt.Sprintf(
 		"seconds after %s at %s: called %s, returned %s", from.what, from.at.UTC().Format("15:04:05.000"), after(c.began),
 		after(c.began.Add(c.took)),
-	)
+	))
 	for _, r := range runs {
-		s += fmt.Sprintf(", ran on %s from %s to %s", r.node, after(r.began), after(r.ended))
+		s.WriteString(fmt.Sprintf(", ran on %s from %s to %s", r.node, after(r.began), after(r.ended)))
 	}
-	return s
+	return s.String()
 }
 
 // retriedCallers counts the executions of a nested call's calling function that were rightly followed by another one.

@@ -147,8 +147,7 @@ func (l *load) call(z *zone, c *call, n int) {
 
 // judgeError finds out what the error says. A broken connection has no code, but says that the call may have run.
 func (c *call) judgeError() {
-	var e *client.Error
-	if errors.As(c.err, &e) {
+	if e, ok := errors.AsType[*client.Error](c.err); ok {
 		c.notStarted, c.uncoded = e.NotStarted, e.Code == "" || e.Code == "internal"
 	}
 }

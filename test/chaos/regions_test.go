@@ -44,15 +44,15 @@ const controlTimeout = 30 * time.Second
 func regionFaults() []fault {
 	all := []fault{{
 		name: "regions/cut", title: "each region is cut off with its hub server", none: true,
-		options: options{regions: true}, inject: cutRegions,
+		regions: true, inject: cutRegions,
 	}, {
 		name: "regions/distant", title: "regions are 90 to 230 ms apart; one overflows, then each is cut off",
-		none: true, options: options{regions: true, distant: true, wholeSlots: true}, inject: failDistantRegions,
+		none: true, regions: true, distant: true, wholeSlots: true, inject: failDistantRegions,
 	}}
 	for i, name := range regionNames {
 		all = append(all, fault{
 			name: "regions/lose-" + name, title: "region " + name + " is lost with its hub server", none: true,
-			options: options{regions: true}, inject: func(c *cluster, l *load) error { return loseRegion(c, l, i) },
+			regions: true, inject: func(c *cluster, l *load) error { return loseRegion(c, l, i) },
 		})
 	}
 	return all

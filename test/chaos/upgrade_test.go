@@ -29,14 +29,14 @@ func TestIntegrationRollingUpgrade(t *testing.T) {
 func upgrades() []fault {
 	all := []fault{{
 		name: "upgrade/daemons", title: "all daemons are upgraded",
-		options: options{release: previous}, inject: upgradeDaemons,
+		release: previous, inject: upgradeDaemons,
 	}}
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {2, 0, 1}, {1, 2, 0}, {2, 1, 0}} {
 		digits := fmt.Sprintf("%d%d%d", order[0], order[1], order[2])
 		all = append(all, fault{
 			name: "upgrade/" + digits, title: "three machines are upgraded in the order " + digits + " (0 leads)",
-			options: options{release: previous, site: true},
-			inject:  func(c *cluster, l *load) error { return upgradeMachines(c, l, order) },
+			release: previous, site: true,
+			inject: func(c *cluster, l *load) error { return upgradeMachines(c, l, order) },
 		})
 	}
 	return all

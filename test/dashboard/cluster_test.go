@@ -107,7 +107,7 @@ func (w *world) deploy(t *testing.T, name string, artifact []byte, startMs strin
 	}
 	if _, err := w.client.Deploy(t.Context(), client.Function{
 		Name: name, Runtime: api.RuntimeProcess, Artifact: digest, MemoryMB: 128, TimeoutMs: 20_000,
-		Env: map[string]string{"START_MS": startMs}, Extras: api.Extras{Calls: calls},
+		Env: map[string]string{"START_MS": startMs}, Calls: calls,
 	}, ""); err != nil {
 		t.Fatal(err)
 	}

@@ -282,9 +282,7 @@ func TestSaturatedEdgeForwards(t *testing.T) {
 	var forwarded, done atomic.Int64
 	var wg sync.WaitGroup
 	for range 6 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			for ctx.Err() == nil {
 				c := call
 				if forwarded.Load() >= 3 {
@@ -303,7 +301,7 @@ func TestSaturatedEdgeForwards(t *testing.T) {
 					forwarded.Add(1)
 				}
 			}
-		}()
+		})
 	}
 	// Make so many calls that one message per call would exceed the periodic messages.
 	polltest.NoError(t, "forwarding", func() error {
@@ -407,9 +405,7 @@ func TestPoolMovesOnWithoutTheRaftLeader(t *testing.T) {
 		if z == "core" {
 			usesForeignTrees(t, "core", "edge", c)
 		}
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
+		wg.Go(func() {
 			tick := time.NewTicker(10 * time.Millisecond)
 			defer tick.Stop()
 			for ctx.Err() == nil {
@@ -419,7 +415,7 @@ func TestPoolMovesOnWithoutTheRaftLeader(t *testing.T) {
 					return
 				}
 			}
-		}()
+		})
 	}
 	status := func() (st globald.Status, err error) {
 		return st, gateways["edge"].Look(context.Background(), "zones", &st)

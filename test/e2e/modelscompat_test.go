@@ -66,7 +66,7 @@ func TestCompatProtocols(t *testing.T) {
 	addr, _ := up(t, append(args, "--attach", servertest.RealLlamaCpp(t, model{Name: "ranker", Embedding: true}))...)
 	f := &fleet{t: t, base: "http://" + addr + "/v1", call: officialClients(t)}
 	for _, name := range []string{"old", "new", "single", "routed", "second", "coder"} {
-		for _, operation := range strings.Fields("chat stream responses responses-stream messages messages-stream") {
+		for operation := range strings.FieldsSeq("chat stream responses responses-stream messages messages-stream") {
 			f.want(operation, name, 5)
 		}
 	}

@@ -129,7 +129,7 @@ func startSeaweedFS(t *testing.T, certs string) (plain, secure s3Store) {
 		"-master.volumeSizeLimitMB=64", "-volume.max=100", "-s3", "-s3.port.iceberg=0",
 		"-s3.cert.file=" + certs + "/public.crt", "-s3.key.file=" + certs + "/private.key",
 	}
-	for _, name := range strings.Fields("master.port master.port.grpc volume.port volume.port.grpc " +
+	for name := range strings.FieldsSeq("master.port master.port.grpc volume.port volume.port.grpc " +
 		"filer.port filer.port.grpc s3.port s3.port.grpc s3.port.https") {
 		_, port[name], _ = net.SplitHostPort(freePort(t))
 		args = append(args, "-"+name+"="+port[name])

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -143,9 +144,7 @@ func (c webRequest) observe(t *testing.T, v visitor) observed {
 	}
 	r := v.request(c.method, c.target, body)
 	r.Trailer, r.Header = c.trailer, http.Header{"User-Agent": {"test"}}
-	for k, values := range c.header {
-		r.Header[k] = values
-	}
+	maps.Copy(r.Header, c.header)
 	resp, err := v.do(r)
 	if err != nil {
 		t.Fatal(err)

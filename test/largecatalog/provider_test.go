@@ -99,7 +99,7 @@ func (f function) spec(version uint64) *api.Function {
 	spec := &api.Function{
 		Tenant: tenantName(f.tenant), Name: f.name(), Runtime: api.RuntimeProcess, MemoryMB: 32,
 		Artifact: hex.EncodeToString(digest[:]), ArtifactBytes: int64(len(code)), Timeout: 30 * time.Second,
-		Env: map[string]string{"LABEL": f.label(version)}, Extras: api.Extras{HoldMemory: true, Isolated: true},
+		Env: map[string]string{"LABEL": f.label(version)}, HoldMemory: true, Isolated: true,
 	}
 	if f.secret() != "" {
 		spec.Secrets = map[string]string{"SECRET": f.secret()}

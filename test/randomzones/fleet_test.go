@@ -70,7 +70,7 @@ func (f *fleet) clone() *fleet {
 // drawFleet draws the traits once, and the rest until a small run has time to warm up.
 func drawFleet(family string, seed uint64) *fleet {
 	d := dice{rand.New(rand.NewPCG(seed, uint64(10+slices.Index(families, family))))}
-	f := &fleet{family: family, zone: zone{seed: seed, has: map[string]bool{}, functions: d.whole(1, 24)}}
+	f := &fleet{family: family, seed: seed, has: map[string]bool{}, functions: d.whole(1, 24)}
 	for _, t := range fleetTraits {
 		f.has[t.name] = d.chance(t.chance)
 	}

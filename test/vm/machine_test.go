@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -116,9 +117,7 @@ type args map[string]any
 
 func event(action string, arguments args) []byte {
 	all := args{"do": action}
-	for name, value := range arguments {
-		all[name] = value
-	}
+	maps.Copy(all, arguments)
 	payload, _ := json.Marshal(all)
 	return payload
 }

@@ -157,7 +157,7 @@ func TestAttemptsAreFoundByAnyOfThem(t *testing.T) {
 		{Filter{ID: "3"}, "[3:3]"},
 		{Filter{ID: "other", Attempts: true}, "[other:0]"},
 		{Filter{ID: "unknown", Attempts: true}, "[]"},
-		{Filter{ID: "1", Attempts: true, Scope: Scope{Tenant: "b"}}, "[]"},
+		{Filter{ID: "1", Attempts: true, Tenant: "b"}, "[]"},
 	} {
 		c.f.Minutes, c.f.Limit = 1, 10
 		var got []string

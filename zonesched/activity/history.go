@@ -72,7 +72,7 @@ func (h *History) Merge(now time.Time, report *wire.Activity) {
 			continue
 		}
 		if len(*s) == 0 || (*s)[len(*s)-1].UnixMs != h.current {
-			*s = append(*s, functionMinute{Minute: Minute{UnixMs: h.current}})
+			*s = append(*s, functionMinute{UnixMs: h.current})
 		}
 		m := &(*s)[len(*s)-1]
 		merge(&m.Tally, &f.Tally)

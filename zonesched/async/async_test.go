@@ -69,7 +69,7 @@ func (b *bed) Settings(function string) Settings { return b.settings[function] }
 func (b *bed) KnowsRunning(time.Time) bool       { return !b.blind }
 
 func (b *bed) limit(n int, p api.AsyncPolicy) {
-	b.settings["t/f"] = Settings{Controls: api.Controls{MaxRunning: &n, Async: p}}
+	b.settings["t/f"] = Settings{MaxRunning: &n, Async: p}
 }
 
 func (b *bed) step(ev Event) {

@@ -43,7 +43,7 @@ func TestAnyCallMayResumeUntilTheQueueIsScanned(t *testing.T) {
 
 func TestMaximumAgeLimitsOnlyTheStart(t *testing.T) {
 	b := newBed(t, 8)
-	b.settings["t/f"] = Settings{Controls: api.Controls{Async: api.AsyncPolicy{MaxAgeMs: 5000}}}
+	b.settings["t/f"] = Settings{Async: api.AsyncPolicy{MaxAgeMs: 5000}}
 	b.accept("t/f", "runs", "waits")
 	if got := b.runs["waits"].Attempt; got.StartWithinMs != 5001 || got.BudgetMs != 0 {
 		t.Errorf("the zone gets %+v", got)

@@ -679,10 +679,8 @@ func genCall(t *rapid.T, nodes int) policy.Call {
 		ColdMs:      rapid.Float64Range(0, 500).Draw(t, "cold"),
 		AvoidableMs: rapid.Float64Range(0, 500).Draw(t, "avoidable"),
 		StartTurn:   rapid.Bool().Draw(t, "start_turn"),
-		Load: policy.Load{
-			Nodes: nodes, Slots: slots, Free: rapid.IntRange(0, slots).Draw(t, "free"),
-			Waiting: rapid.IntRange(0, 9).Draw(t, "waiting"),
-		},
+		Nodes:       nodes, Slots: slots, Free: rapid.IntRange(0, slots).Draw(t, "free"),
+		Waiting: rapid.IntRange(0, 9).Draw(t, "waiting"),
 	}
 }
 

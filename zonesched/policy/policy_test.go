@@ -15,7 +15,7 @@ import (
 // them. Then come calls that need a cold start, or a fetch that another node would not need.
 func TestSaturatedOrder(t *testing.T) {
 	p := &Rubato{cfg: DefaultConfig()}
-	call := Call{WaitedMs: 100, DeadlineMs: math.Inf(1), FnWaiting: 1, Load: Load{Slots: 8, Waiting: 8}}
+	call := Call{WaitedMs: 100, DeadlineMs: math.Inf(1), FnWaiting: 1, Slots: 8, Waiting: 8}
 	fetches := func(execMs float64, sb api.SandboxState) Candidate {
 		c := timed(0, 0, execMs, sb)
 		c.MissingBytes = 1 << 20
@@ -63,7 +63,7 @@ func TestASharedStartGoesFirst(t *testing.T) {
 func TestANewShortCallOvertakesLongerOnesOfItsFunction(t *testing.T) {
 	p := &Rubato{cfg: DefaultConfig()}
 	rank := func(functions int, waitedMs, runMs float64) Rank {
-		call := Call{WaitedMs: waitedMs, DeadlineMs: math.Inf(1), Load: Load{Slots: 18, Functions: functions, ServedMs: 20}}
+		call := Call{WaitedMs: waitedMs, DeadlineMs: math.Inf(1), Slots: 18, Functions: functions, ServedMs: 20}
 		cand := timed(0, 0, runMs, warm)
 		_, rank := p.Admit(&call, &cand, math.Inf(1), runMs)
 		if most := p.MostRank(&call, &cand); rank.Above(most) {
@@ -86,7 +86,7 @@ func TestDeadlinesRaiseTheScore(t *testing.T) {
 	cand := timed(0, 0, 20, warm)
 	cand.LinkMs, cand.Est.UpperMs = 1, 30
 	score := func(waitedMs, deadlineMs float64) float64 {
-		call := Call{WaitedMs: waitedMs, DeadlineMs: deadlineMs, FnWaiting: 1, Load: Load{Slots: 8, Waiting: 1}}
+		call := Call{WaitedMs: waitedMs, DeadlineMs: deadlineMs, FnWaiting: 1, Slots: 8, Waiting: 1}
 		ok, rank := p.Admit(&call, &cand, 1000, 20)
 		if most := p.MostRank(&call, &cand); !ok || rank.Above(most) || rank.Tier != TierOrder {
 			t.Fatalf("admitted %v with rank %v, at most %v", ok, rank, most)
@@ -118,7 +118,7 @@ func TestTheOldestDueCallComesFirst(t *testing.T) {
 	p := &Rubato{cfg: DefaultConfig()}
 	score := func(waitedMs float64, sb api.SandboxState) float64 {
 		call := Call{WaitedMs: waitedMs, DeadlineMs: math.Inf(1), FnWaiting: 1, StartTurn: true,
-			Load: Load{Slots: 8, Waiting: 8}}
+			Slots: 8, Waiting: 8}
 		cand := timed(0, 0, 1000, sb)
 		ok, rank := p.Admit(&call, &cand, 100, 100)
 		if !ok || rank.Tier != TierDue {
@@ -166,7 +166,7 @@ func TestWhoIsDue(t *testing.T) {
 		cand.EvictMs, cand.MissingBytes = c.evictMs, c.missing
 		call := Call{
 			WaitedMs: c.waitedMs, OwedMs: c.waitedMs, DeadlineMs: math.Inf(1), FnWaiting: 1, Sandboxes: c.sandboxes, StartTurn: true,
-			Load: Load{Slots: 8, Waiting: 8, Functions: c.functions, ServedMs: c.servedMs},
+			Slots: 8, Waiting: 8, Functions: c.functions, ServedMs: c.servedMs,
 		}
 		if _, rank := p.Admit(&call, &cand, 1e6, 1e6); (rank.Tier == TierDue) != c.due {
 			t.Errorf("%s: rank %v, want it due %v", name, rank, c.due)
@@ -196,7 +196,7 @@ func TestNoWaitWithoutFurtherCalls(t *testing.T) {
 		"none will":                  {.0019, 8, false},
 		"none will, but it is tight": {.0019, 4, true},
 	} {
-		call := Call{DeadlineMs: math.Inf(1), PerMs: c.perMs, Load: Load{Slots: 8, Free: c.free}}
+		call := Call{DeadlineMs: math.Inf(1), PerMs: c.perMs, Slots: 8, Free: c.free}
 		if got := p.defersEviction(&call, &cand); got != c.waits {
 			t.Errorf("%s: it waits %v, want %v", name, got, c.waits)
 		}
@@ -206,7 +206,7 @@ func TestNoWaitWithoutFurtherCalls(t *testing.T) {
 // Waits from a busy time start a further sandbox beside a call that finds a warm one, once that is cheaper.
 func TestWaitsStartASandboxLater(t *testing.T) {
 	// six slots are busy, with the call's own
-	usual := Call{ColdMs: 100, AvoidableMs: 32, Load: Load{Slots: 8, Free: 4}, DeadlineMs: math.Inf(1), FnWaiting: 1}
+	usual := Call{ColdMs: 100, AvoidableMs: 32, Slots: 8, Free: 4, DeadlineMs: math.Inf(1), FnWaiting: 1}
 	for name, c := range map[string]struct {
 		change func(c *Call, cold, other *Candidate)
 		want   int // the candidate at which it starts; -1: at none

@@ -42,7 +42,7 @@ func TestRunTimeErrorsAreNotAttributedToTheDecision(t *testing.T) {
 	const neither = "not attributed"
 	on := func(startMs, execMs float64) Candidate {
 		return Candidate{
-			Free: startMs == 0, Cost: policy.Cost{StartMs: startMs, ExecMs: execMs}, ExpectedMs: startMs + execMs,
+			Free: startMs == 0, StartMs: startMs, ExecMs: execMs, ExpectedMs: startMs + execMs,
 			sandbox: api.SandboxWarm,
 		}
 	}

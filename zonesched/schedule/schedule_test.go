@@ -49,9 +49,8 @@ func (w *world) definition(name, expression string, overlap bool) Definition {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	return Definition{Tenant: "t", Name: name, Expr: e, Schedule: api.Schedule{
-		Cron: expression, Function: "f", Overlap: overlap, SinceMs: w.now.UnixMilli(),
-	}}
+	return Definition{Tenant: "t", Name: name, Expr: e,
+		Cron: expression, Function: "f", Overlap: overlap, SinceMs: w.now.UnixMilli()}
 }
 
 // failOver crashes the leader, and starts the next one after an outage.
@@ -364,7 +363,7 @@ func TestThousandsOfSchedulesShareFewWrites(t *testing.T) {
 }
 
 func TestCallTellsTheTick(t *testing.T) {
-	d := Definition{Tenant: "t", Name: "s", Schedule: api.Schedule{Function: "f:live"}}
+	d := Definition{Tenant: "t", Name: "s", Function: "f:live"}
 	inv := d.call(origin.In(time.FixedZone("", 3600)))
 	const at = "2027-01-01T00:00:00Z"
 	var event struct{ ID, Time, Source string }
@@ -492,7 +491,7 @@ func TestOnlyARequestFailsByItsStatus(t *testing.T) {
 }
 
 func TestRequestsFollowTheFunctionsRoutesAndFormat(t *testing.T) {
-	d := Definition{Schedule: api.Schedule{Function: "f", Path: "/jobs/7?a=1", Payload: "text"}}
+	d := Definition{Function: "f", Path: "/jobs/7?a=1", Payload: "text"}
 	a := Action{Ticks: []int64{origin.UnixMilli()}, Call: d.call(origin), definition: d}
 	for _, c := range []struct{ format, route, want string }{
 		{"", "POST /jobs/{id}", `"routeKey":"POST /jobs/{id}"`},
@@ -502,7 +501,7 @@ func TestRequestsFollowTheFunctionsRoutesAndFormat(t *testing.T) {
 		{"", "GET", "want GET"},
 		{"", "POST /other", "no route"},
 	} {
-		inv, err := a.CallFor(&api.Function{Extras: api.Extras{EventFormat: c.format, Routes: []string{c.route}}})
+		inv, err := a.CallFor(&api.Function{EventFormat: c.format, Routes: []string{c.route}})
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = string(inv.Payload[:inv.PayBytes])

@@ -53,7 +53,7 @@ func multiPlatform() (index v1.ImageIndex) {
 		{OS: "linux", Architecture: "amd64"}, {OS: "linux", Architecture: "arm64"},
 	} {
 		index = mutate.AppendManifests(index,
-			mutate.IndexAddendum{Add: sample(p.Architecture), Descriptor: v1.Descriptor{Platform: &p}})
+			mutate.IndexAddendum{Add: sample(p.Architecture), Platform: &p})
 	}
 	return index
 }

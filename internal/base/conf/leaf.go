@@ -100,7 +100,7 @@ func (l leaf) split(value string) any {
 		return strings.Split(value, ",")
 	case reflect.Map:
 		m := map[string]any{}
-		for _, pair := range strings.Split(value, ",") {
+		for pair := range strings.SplitSeq(value, ",") {
 			if k, v, _ := strings.Cut(pair, "="); k != "" {
 				m[k] = v
 			}

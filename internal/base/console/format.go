@@ -16,7 +16,7 @@ const (
 // Wrap breaks a text into lines between words. A word longer than the width gets its own line.
 func Wrap(text string, width int) []string {
 	lines, n := []string{""}, 0
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		size := utf8.RuneCountInString(word)
 		last := &lines[len(lines)-1]
 		switch {

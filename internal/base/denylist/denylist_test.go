@@ -41,7 +41,7 @@ func TestFullSetDropsTheOldestAddress(t *testing.T) {
 func resolverOf(hosts map[string]string) *Resolver {
 	return &Resolver{
 		lookup: func(_ context.Context, _, host string) (ips []netip.Addr, err error) {
-			for _, a := range strings.Fields(hosts[host]) {
+			for a := range strings.FieldsSeq(hosts[host]) {
 				ips = append(ips, netip.MustParseAddr(a))
 			}
 			if ips == nil {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -44,9 +45,7 @@ func signed(t *testing.T, method, address, body string, query bool, change func(
 		if r.URL, err = url.Parse(to); err != nil {
 			t.Fatal(err)
 		}
-		for k, v := range headers {
-			r.Header[k] = v
-		}
+		maps.Copy(r.Header, headers)
 	} else if err := v4.NewSigner().SignHTTP(t.Context(), who, r, hash, "lambda", "eu-west-1", now); err != nil {
 		t.Fatal(err)
 	}

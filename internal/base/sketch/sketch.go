@@ -6,6 +6,7 @@ package sketch
 import (
 	"bytes"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -143,10 +144,8 @@ func (a *arguments) addNumber(name uint64, x float64) {
 	if a.numbers == api.MaxNumbers || x > maxNumber {
 		return
 	}
-	for _, known := range a.name[:a.numbers] {
-		if known == name {
-			return
-		}
+	if slices.Contains(a.name[:a.numbers], name) {
+		return
 	}
 	a.name[a.numbers], a.size[a.numbers] = name, uint16(math.Round(api.SizeSteps*math.Log2(1+x)))
 	a.numbers++

@@ -47,7 +47,7 @@ func Compare(ctx context.Context, o Options) (_ *Result, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.close()) }()
-	result := &Result{Report: bench.Report{Bench: "real", Env: bench.Environment()}}
+	result := &Result{Bench: "real", Env: bench.Environment()}
 	result.Env["binary_sha256"] = r.hash
 	done, total := 0, len(o.Scenes)*o.trialsPerScene()
 	for _, name := range o.Scenes {

@@ -119,7 +119,7 @@ func TestResultsAreKeyedByBinaryAndParameters(t *testing.T) {
 }
 
 func TestWhichSavedRunsAreReused(t *testing.T) {
-	quiet, busy := &Run{}, &Run{Usage: Usage{ForeignCPU: 0.5}}
+	quiet, busy := &Run{}, &Run{ForeignCPU: 0.5}
 	for i, c := range []struct {
 		options Options
 		saved   *Run
@@ -196,7 +196,7 @@ func TestFloorHasOnlyDownloadsThatNoCacheCouldSave(t *testing.T) {
 	var outcomes []outcome
 	for i, key := range []string{"a", "b", "a", "c", "b"} { // the two caches hold two of them
 		c := call{stored: stored{key, 1e6}, Status: 200, Ms: []float64{900, 900, 10, 900, 900}[i]}
-		outcomes = append(outcomes, outcome{job: job{Measured: i > 1}, Calls: []call{c}})
+		outcomes = append(outcomes, outcome{Measured: i > 1, Calls: []call{c}})
 	}
 	trial := Trial{Quotas: []float64{1, 1}, CacheMiB: 1, LinksMbps: []float64{8, 80}}
 	if got := floorMs(&trial, outcomes); math.Abs(got-(10+100+100)/3.) > 1e-6 {

@@ -120,7 +120,7 @@ func TestCheckSaysWhatToDo(t *testing.T) {
 			c.login("plain").ControlKey(kmsg.SASLAuthenticate.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 				c.KeepControl()
 				resp := r.ResponseKind().(*kmsg.SASLAuthenticateResponse)
-				resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, kmsg.StringPtr("no user "+user)
+				resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, new("no user "+user)
 				return resp, nil, true
 			})
 		}, api.ErrInvalid, "check the user, the password"},

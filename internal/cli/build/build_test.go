@@ -61,7 +61,7 @@ func TestBuildsKeepOneCopyOfSharedCode(t *testing.T) {
 func TestAConcurrentVersionPassesOnWhatItNames(t *testing.T) {
 	notes := 0
 	b := prepared(t, &notes, map[string]string{"path": source(t, "def handler(e, c): pass\ndef other(e, c): pass\n")})
-	concurrent := &api.Function{Extras: api.Extras{Package: api.PackageZip, Interpreter: "python3", Handler: "app.other"}}
+	concurrent := &api.Function{Package: api.PackageZip, Interpreter: "python3", Handler: "app.other"}
 	if err := b.Prepare(t.Context(), concurrent); err != nil || notes != 1 {
 		t.Errorf("%d notes, want one: nothing is named, so nothing is packed again: %v", notes, err)
 	}

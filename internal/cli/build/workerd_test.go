@@ -17,10 +17,10 @@ func TestChoiceOfWorkerdPersists(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(project, "wrangler.toml"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	onWorkerd := &api.Function{Extras: api.Extras{Package: api.PackageZip, Web: &api.Web{Command: workerd.Command}}}
-	onNode := &api.Function{Extras: api.Extras{Package: api.PackageZip, Web: &api.Web{}, Interpreter: "nodejs",
-		Handler: "index.js", Named: []string{"handler", "web"}}}
-	byHand := &api.Function{Extras: api.Extras{Package: api.PackageZip, Web: &api.Web{Command: "./workerd serve a"}}}
+	onWorkerd := &api.Function{Package: api.PackageZip, Web: &api.Web{Command: workerd.Command}}
+	onNode := &api.Function{Package: api.PackageZip, Web: &api.Web{}, Interpreter: "nodejs",
+		Handler: "index.js", Named: []string{"handler", "web"}}
+	byHand := &api.Function{Package: api.PackageZip, Web: &api.Web{Command: "./workerd serve a"}}
 	for _, c := range []struct {
 		deployed    *api.Function
 		flags, want string

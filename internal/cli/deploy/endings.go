@@ -28,7 +28,7 @@ func (d *Deployer) replace(ctx context.Context, others []api.Rollout) error {
 	for _, r := range others {
 		fmt.Fprintf(d.Stderr, "replacing the rollout of version %d of %s, at wave %d\n", r.Candidate, r.Function, r.Wave)
 	}
-	group := rollout.Group{Cluster: d.Client, Progress: d.Stderr, Report: rollout.Report{Rollouts: others}}
+	group := rollout.Group{Cluster: d.Client, Progress: d.Stderr, Rollouts: others}
 	if err := group.Abort(context.WithoutCancel(ctx), "replaced by a deployment with --atomic"); err != nil {
 		return err
 	}

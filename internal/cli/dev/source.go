@@ -91,7 +91,7 @@ func (l *loop) load(ctx context.Context) (*manifest.File, error) {
 	}
 	// Without a name, the application does not own the function, so a later app.yaml can adopt it.
 	settings := append(slices.Clone(l.Settings), manifest.Setting{Key: manifest.Path, Values: []string{l.Path}})
-	fn := &manifest.Function{Entry: manifest.Entry{Name: l.Name, Settings: settings}}
+	fn := &manifest.Function{Name: l.Name, Settings: settings}
 	file := &manifest.File{Functions: []*manifest.Function{fn}}
 	l.packChanged(ctx, deploy.Location{Dir: "."}, file, fn)
 	file.Check()

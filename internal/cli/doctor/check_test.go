@@ -100,8 +100,8 @@ func TestFindings(t *testing.T) {
 			}
 		}, nil, []string{"WARNING  function t/h:2: has --isolation process", "will reject all but WASM"}, 3},
 		{"Lambda's tenant isolation", func(g []gatewayResponse) {
-			shared := api.Function{Tenant: "t", Name: "f", Version: 1}
-			shared.Kept = map[string]string{"TenancyConfig": `{"TenantIsolationMode":"PER_TENANT"}`}
+			shared := api.Function{Tenant: "t", Name: "f", Version: 1,
+				Kept: map[string]string{"TenancyConfig": `{"TenantIsolationMode":"PER_TENANT"}`}}
 			g[b].Report.AddUnisolated([]*api.Function{&shared, {Tenant: "t", Name: "e", Version: 1}})
 		}, nil, []string{"WARNING  function t/f:1: has AWS Lambda's TenancyConfig"}, 1},
 		{"S3 stores without proxies", func(g []gatewayResponse) {

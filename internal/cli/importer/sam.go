@@ -31,9 +31,8 @@ type template struct {
 }
 
 func (a *application) fromSAM(doc object, parameters map[string]string) error {
-	t := &template{application: a, secrets: map[string]string{}, apis: map[[2]string]any{}, evaluator: evaluator{
-		doc: doc, refs: object{"AWS::StackName": a.name, "AWS::NoValue": nil}, conditions: object{}, budget: maxEvaluated,
-	}}
+	t := &template{application: a, secrets: map[string]string{}, apis: map[[2]string]any{},
+		doc: doc, refs: object{"AWS::StackName": a.name, "AWS::NoValue": nil}, conditions: object{}, budget: maxEvaluated}
 	resources := asObject(doc["Resources"])
 	if len(resources) > maxResources {
 		return fmt.Errorf("%d resources: want at most %d", len(resources), maxResources)

@@ -56,17 +56,17 @@ func (p pythonTool) addServer(ctx context.Context, t Target, kind protocol, work
 	if has("uvicorn") || kind == notASGI || kind == maybeASGI && !slices.ContainsFunc(asgiFrameworks, has) {
 		return nil, nil
 	}
-	var constraints string
+	var constraints strings.Builder
 	installed, _ := fs.Glob(os.DirFS(dir), "*.dist-info") // the pattern is valid
 	for _, info := range installed {
-		constraints += strings.Replace(strings.TrimSuffix(info, ".dist-info"), "-", "==", 1) + "\n"
+		constraints.WriteString(strings.Replace(strings.TrimSuffix(info, ".dist-info"), "-", "==", 1) + "\n")
 	}
 	own, _ := readText(filepath.Join(p.dir, requirements)) // there may be none
 	added := filepath.Join(work, "server")
 	list, pinned := added+".txt", added+"-constraints.txt"
 	options := strings.Join(indexOptionRE.FindAllString(own+"\n", -1), "")
 	err := errors.Join(os.WriteFile(list, []byte(options+"uvicorn\n"), 0o600),
-		os.WriteFile(pinned, []byte(constraints), 0o600))
+		os.WriteFile(pinned, []byte(constraints.String()), 0o600))
 	if err == nil {
 		_, err = p.install(ctx, t, work, added, "-r", list, "-c", pinned)
 	}

@@ -94,13 +94,14 @@ func (p *pythonPackage) writeMetadata(dir string) error {
 	}
 	info := filepath.Join(dir, strings.ReplaceAll(p.name, "-", "_")+"-"+p.version+".dist-info")
 	metadata := fmt.Sprintf("Metadata-Version: 2.1\nName: %s\nVersion: %s\n", p.name, p.version)
-	entryPoints := "[console_scripts]\n"
+	var entryPoints strings.Builder
+	entryPoints.WriteString("[console_scripts]\n")
 	for _, name := range slices.Sorted(maps.Keys(p.scripts)) {
-		entryPoints += name + " = " + p.scripts[name] + "\n"
+		entryPoints.WriteString(name + " = " + p.scripts[name] + "\n")
 	}
 	bin := filepath.Join(dir, "bin")
 	return errors.Join(writeFile(filepath.Join(info, "METADATA"), strings.NewReader(metadata), 0o644),
-		os.MkdirAll(bin, 0o755), writeEntryPoints(bin, entryPoints))
+		os.MkdirAll(bin, 0o755), writeEntryPoints(bin, entryPoints.String()))
 }
 
 // srcLayout returns the project as a package if its modules are in a subdirectory, and otherwise nil.

@@ -277,7 +277,6 @@ func (n *nodeJob) runManager(ctx context.Context, t Target, s stage, work string
 			return nil, err
 		}
 	}
-	var unusable unusableError
 	locked := lockedVersions(n.lock, n.texts[n.atRoot(n.lock)])
 	if _, err = exec.LookPath(n.manager); n.manager == npm {
 		warnings, err = n.runNPM(ctx, t, s, env)
@@ -288,7 +287,7 @@ func (n *nodeJob) runManager(ctx context.Context, t Target, s stage, work string
 	} else {
 		warnings, err = n.runYarn(ctx, t, s, env)
 	}
-	if errors.As(err, &unusable) {
+	if unusable, ok := errors.AsType[unusableError](err); ok {
 		warnings = []string{fmt.Sprintf("%v, so npm %s", unusable, n.replaceManager())}
 		if _, err = n.runNPM(ctx, t, s, env); err != nil {
 			err = fmt.Errorf("%v, and %w", unusable, err)

@@ -19,7 +19,7 @@ func TestConversionKeepsEveryFlag(t *testing.T) {
 	f := p.Apply(api.Function{
 		Tenant: "t", Name: "f", Version: 1, Runtime: api.RuntimeWasm, Artifact: "a", ArtifactBytes: 1,
 		Env: map[string]string{"A": "b"}, Needs: api.Labels{Arch: "arm64"},
-		Extras: api.Extras{Tags: map[string]string{"c": "d"}},
+		Tags: map[string]string{"c": "d"},
 	})
 	if diff := cmp.Diff(&f, Stored(new(Spec(&f)))); diff != "" {
 		t.Errorf("(-before +after):\n%s", diff)

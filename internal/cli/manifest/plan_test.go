@@ -25,7 +25,7 @@ func drawFile(t *rapid.T) *File {
 	target := rapid.SampledFrom(append([]string{""}, names...))
 	f := &File{App: "app"}
 	for _, name := range names {
-		fn := &Function{Entry: Entry{Name: name}}
+		fn := &Function{Name: name}
 		fn.Spec = client.Function{Name: name, MemoryMB: rapid.IntRange(1, 2).Draw(t, "memory")}
 		fn.Controls.MaxRunning = rapid.Ptr(rapid.IntRange(0, 1), true).Draw(t, "limit")
 		fn.Controls.Async = api.AsyncPolicy{OnSuccess: target.Draw(t, "success"), OnFailure: target.Draw(t, "failure")}
@@ -110,7 +110,7 @@ func TestASecondRunCompletesAnInterruptedPlan(t *testing.T) {
 
 func TestPruningConsidersCallers(t *testing.T) {
 	s := emptyState()
-	s.Functions["old"] = client.Function{Extras: api.Extras{App: "a"}}
+	s.Functions["old"] = client.Function{App: "a"}
 	s.Functions["manual"] = client.Function{Controls: api.Controls{Async: api.AsyncPolicy{OnFailure: "old:live"}}}
 	s.Schedules["manual"] = api.Schedule{Function: "old"}
 	s.Sources["manual"] = api.EventSource{Function: "old:live"}
@@ -146,7 +146,7 @@ func TestSchedulesAreLimited(t *testing.T) {
 
 func TestSchedulesFollowTheirTarget(t *testing.T) {
 	s := emptyState()
-	s.Functions["f"] = client.Function{Extras: api.Extras{Sites: []string{"core"}}}
+	s.Functions["f"] = client.Function{Sites: []string{"core"}}
 	s.Schedules["s"] = api.Schedule{Cron: "@daily", Function: "f", Zone: "edge", App: "a"}
 	for settings, want := range map[string]string{
 		"function: f":             "~ update schedule s\n    - zone: edge",

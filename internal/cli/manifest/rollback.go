@@ -90,17 +90,17 @@ func (b *rollback) plan() *Plan {
 	for _, name := range slices.Sorted(maps.Keys(b.want.Functions)) {
 		spec := b.want.Functions[name]
 		spec.WithMaxRunning = spec.Controls.MaxRunning
-		f.Functions = append(f.Functions, &Function{Entry: Entry{Name: name}, Spec: spec, Controls: spec.Controls})
+		f.Functions = append(f.Functions, &Function{Name: name, Spec: spec, Controls: spec.Controls})
 	}
 	p.addFunctions(f, b.now)
 	for _, name := range slices.Sorted(maps.Keys(b.want.Schedules)) {
-		want := &Schedule{Entry: Entry{Name: name}, Spec: b.want.Schedules[name]}
+		want := &Schedule{Name: name, Spec: b.want.Schedules[name]}
 		want.Spec.SinceMs = 0
 		f.Schedules = append(f.Schedules, want)
 		p.addSchedule(want, b.now, nil)
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.want.Sources)) {
-		want := &Source{Entry: Entry{Name: name}, Spec: b.want.Sources[name]}
+		want := &Source{Name: name, Spec: b.want.Sources[name]}
 		want.Spec.ID = ""
 		f.Sources = append(f.Sources, want)
 		p.addSource(want, b.now)

@@ -61,7 +61,7 @@ func TestRollbackUndoesAnyPartOfAnApply(t *testing.T) {
 
 func TestRollbackSaysWhatItCannotRestore(t *testing.T) {
 	type functions = map[string]client.Function
-	of := func(app string) client.Function { return client.Function{Extras: api.Extras{App: app}} }
+	of := func(app string) client.Function { return client.Function{App: app} }
 	layered, aliased, caller, chained := of("a"), of("a"), of("a"), of("a")
 	layered.Layers = []api.Layer{{Artifact: "collected"}}
 	aliased.AliasURLs = map[string]string{"live": "url"}

@@ -94,7 +94,7 @@ func TestSourcesNeedTheirCluster(t *testing.T) {
 	old, full, bare := withSource(nil), withSource(nil), withSource(nil)
 	old.Sources, bare.Brokers = nil, nil
 	pinned := withSource(nil)
-	pinned.Functions["f"] = client.Function{Extras: api.Extras{Sites: []string{"core"}}}
+	pinned.Functions["f"] = client.Function{Sites: []string{"core"}}
 	for i := range manage.MaxSources - 1 {
 		full.Sources[fmt.Sprint(i)] = api.EventSource{}
 	}

@@ -52,11 +52,10 @@ func newShop(t *testing.T, seed uint64) *shop {
 	t.Helper()
 	r := rand.New(rand.NewPCG(seed, 3))
 	oneOf := func(ms ...int) time.Duration { return time.Duration(ms[r.IntN(len(ms))]) * time.Millisecond }
-	s := &shop{rng: r, now: time.Unix(2e9, 0), conditions: conditions{
+	s := &shop{rng: r, now: time.Unix(2e9, 0),
 		start: oneOf(50, 500, 1800, 6000), run: oneOf(5, 100, 400), download: oneOf(10, 3000), link: oneOf(1, 150),
 		gap: oneOf(150, 500), badRequests: 0.1 * float64(r.IntN(3)), concurrency: 1 + 7*r.IntN(2),
-		finishAbandoned: r.IntN(2) == 0,
-	}}
+		finishAbandoned: r.IntN(2) == 0}
 	zone := zonesched.DefaultConfig()
 	zone.Zone = "shop"
 	node := nodeagent.DefaultConfig()
@@ -164,8 +163,8 @@ func (s *shop) deploy(version uint64) {
 	f := api.Function{
 		Tenant: "t", Name: "f", Version: version, Runtime: api.RuntimeProcess, MemoryMB: 100, Timeout: 30 * time.Second,
 		Artifact: api.SHA256(fmt.Append(nil, version)), ArtifactBytes: 1 << 10,
-	}
-	f.Concurrency = s.concurrency
+
+		Concurrency: s.concurrency}
 	marks := map[string]api.Controls{"t/f": {FinishAbandoned: s.finishAbandoned}}
 	s.toZone(zonesched.Event{Kind: zonesched.EvFunctions, Functions: []api.Function{f}, Marks: marks})
 }

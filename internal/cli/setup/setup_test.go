@@ -205,7 +205,7 @@ func TestWrongPlansSayWhatIsWrong(t *testing.T) {
 	} {
 		var list []Named
 		var err error
-		for _, s := range strings.Fields(c.machines) {
+		for s := range strings.FieldsSeq(c.machines) {
 			m, perr := ParseMachine(s)
 			list, err = append(list, m), errors.Join(err, perr)
 		}

@@ -20,7 +20,7 @@ func (c *Cluster) unrecordedRevocations(recorded []api.Revocation) (all []api.Re
 		isSite := err == nil && c.Plan.Sites[name] == nil
 		isNew := !slices.ContainsFunc(sites, func(l *Lockout) bool { return l.Site == name })
 		if isSite && isNew {
-			sites = append(sites, &Lockout{Revocation: api.Revocation{Site: name, Keys: c.keysOfRevoked(name, ca)}})
+			sites = append(sites, &Lockout{Site: name, Keys: c.keysOfRevoked(name, ca)})
 		}
 		// If a site's first zone has its name, the list has that name only once.
 		_, inUse := c.Plan.Zones[name]

@@ -73,8 +73,8 @@ func TestReportCountsS3Proxies(t *testing.T) {
 	store := []wire.S3Store{{Name: "a", Tenants: []string{"t"}}}
 	r := Report{Zone: "edge"}
 	r.AddS3([]*api.Function{
-		{Tenant: "t", Name: "f", Extras: api.Extras{S3: "a"}}, {Tenant: "u", Name: "f", Extras: api.Extras{S3: "a"}},
-		{Tenant: "t", Name: "pinned", Extras: api.Extras{S3: "a", Sites: []string{"core"}}},
+		{Tenant: "t", Name: "f", S3: "a"}, {Tenant: "u", Name: "f", S3: "a"},
+		{Tenant: "t", Name: "pinned", S3: "a", Sites: []string{"core"}},
 		{Tenant: "t", Name: "plain"},
 	}, []zoneview.Node{
 		{Live: true, Labels: private, S3Stores: store}, {Live: true, S3Stores: store},

@@ -91,13 +91,14 @@ func (c etcdFatalCore) Check(e zapcore.Entry, ce *zapcore.CheckedEntry) *zapcore
 }
 
 func (c etcdFatalCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
-	what := e.Message
+	var what strings.Builder
+	what.WriteString(e.Message)
 	for i := range fields {
 		if err, ok := fields[i].Interface.(error); ok {
-			what += ": " + err.Error()
+			what.WriteString(": " + err.Error())
 		}
 	}
-	c.f.set("etcd", what)
+	c.f.set("etcd", what.String())
 	return nil
 }
 

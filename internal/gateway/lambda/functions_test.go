@@ -213,8 +213,8 @@ func TestLambdaKeepsTheArchitecture(t *testing.T) {
 
 func TestLambdaAccountSettings(t *testing.T) {
 	d := newFixture(t, "on")
-	f := api.Function{Tenant: "acme", Name: "f", Version: 2, Artifact: "b", ArtifactBytes: 20}
-	f.Layers = []api.Layer{{Artifact: "l", Bytes: 100}}
+	f := api.Function{Tenant: "acme", Name: "f", Version: 2, Artifact: "b", ArtifactBytes: 20,
+		Layers: []api.Layer{{Artifact: "l", Bytes: 100}}}
 	before, other := f, f
 	before.Version, before.Artifact, before.ArtifactBytes = 1, "a", 3
 	other.Name = "g" // of the same artifacts

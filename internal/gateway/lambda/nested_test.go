@@ -10,7 +10,7 @@ import (
 
 func TestFunctionsInvokeOnlyThoseThatTheyList(t *testing.T) {
 	d := newFixture(t, "on")
-	d.z.put(api.Function{Tenant: "acme", Name: "front", Version: 1, Extras: api.Extras{Calls: []string{"f"}}})
+	d.z.put(api.Function{Tenant: "acme", Name: "front", Version: 1, Calls: []string{"f"}})
 	serve := Nested(d.gateway())
 	const at = "/2015-03-31/functions/"
 	for _, c := range []struct {

@@ -64,14 +64,12 @@ type functionView struct {
 func view(f *api.Function) functionView {
 	return functionView{
 		Name: f.Name, Tenant: f.Tenant, Version: f.Version, ArtifactBytes: f.ArtifactBytes,
-		deployment: deployment{
-			Runtime: f.Runtime, Artifact: f.Artifact, MemoryMB: f.MemoryMB, TimeoutMs: f.Timeout.Milliseconds(),
-			ObjectiveDeadlineMs: f.Objective.Deadline.Milliseconds(), ObjectiveShare: f.Objective.Share,
-			PriceWeight: f.Objective.PriceWeight, MissWeight: f.Objective.MissWeight,
-			DelayOff: f.DelayOff, Idempotent: f.Idempotent, Env: f.Env,
-			Arch: f.Needs.Arch, Accelerator: f.Needs.Accelerator, Tags: f.Needs.Tags, MinWarm: f.MinWarm,
-			Extras: f.Extras, OwnerTags: f.Tags, Secrets: f.Secrets,
-		},
+		Runtime: f.Runtime, Artifact: f.Artifact, MemoryMB: f.MemoryMB, TimeoutMs: f.Timeout.Milliseconds(),
+		ObjectiveDeadlineMs: f.Objective.Deadline.Milliseconds(), ObjectiveShare: f.Objective.Share,
+		PriceWeight: f.Objective.PriceWeight, MissWeight: f.Objective.MissWeight,
+		DelayOff: f.DelayOff, Idempotent: f.Idempotent, Env: f.Env,
+		Arch: f.Needs.Arch, Accelerator: f.Needs.Accelerator, Tags: f.Needs.Tags, MinWarm: f.MinWarm,
+		Extras: f.Extras, OwnerTags: f.Tags, Secrets: f.Secrets,
 	}
 }
 

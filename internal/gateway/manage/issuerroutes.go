@@ -27,7 +27,7 @@ func viewIssuer(r *api.Resource) client.Issuer {
 	i := r.Issuer
 	return client.Issuer{
 		Name: r.Name, Revision: r.Rev,
-		IssuerSettings: client.IssuerSettings{URL: i.URL, Audience: i.Audience, Rules: append([]api.ClaimRule{}, i.Rules...)},
+		URL: i.URL, Audience: i.Audience, Rules: append([]api.ClaimRule{}, i.Rules...),
 	}
 }
 

@@ -29,10 +29,10 @@ func TestListOfFunctionsHasFilters(t *testing.T) {
 	d := newFixture(t, "on")
 	clear(d.z.Deployed)
 	d.z.Put(
-		api.Function{Tenant: "acme", Name: "cart", Extras: api.Extras{App: "shop", ModifiedMs: 2}},
-		api.Function{Tenant: "acme", Name: "llama-0a", Extras: api.Extras{Model: "Llama3.2"}},
-		api.Function{Tenant: "acme", Name: "pay", Extras: api.Extras{App: "shop", ModifiedMs: 1}},
-		api.Function{Tenant: "other", Name: "cart", Extras: api.Extras{App: "shop", ModifiedMs: 3}},
+		api.Function{Tenant: "acme", Name: "cart", App: "shop", ModifiedMs: 2},
+		api.Function{Tenant: "acme", Name: "llama-0a", Model: "Llama3.2"},
+		api.Function{Tenant: "acme", Name: "pay", App: "shop", ModifiedMs: 1},
+		api.Function{Tenant: "other", Name: "cart", App: "shop", ModifiedMs: 3},
 	)
 	for _, c := range []struct{ token, query, want string }{
 		{opToken, "all=1", "acme/cart acme/llama-0a acme/pay other/cart"},

@@ -9,12 +9,12 @@ import (
 
 func TestMergeRoutes(t *testing.T) {
 	got := mergeRoutes([]api.ZoneRoute{
-		{Hash: 1, Route: api.Route{Template: "GET /pinned", Calls: 50}},
-		{Hash: 2, Route: api.Route{Template: "GET /both", Calls: 100, RunMs: 30}},
-		{Hash: 3, Route: api.Route{Template: "GET /users/alice", Calls: 2}},
-		{Hash: 4, Route: api.Route{Calls: 20, RunMs: 1}},
-		{Hash: 1, Forwarded: 50, Route: api.Route{RunMs: 5, KeyMissMs: 800}},
-		{Hash: 2, Forwarded: 40, Route: api.Route{Template: "GET /both", Calls: 200, RunMs: 10}},
+		{Hash: 1, Template: "GET /pinned", Calls: 50},
+		{Hash: 2, Template: "GET /both", Calls: 100, RunMs: 30},
+		{Hash: 3, Template: "GET /users/alice", Calls: 2},
+		{Hash: 4, Calls: 20, RunMs: 1},
+		{Hash: 1, Forwarded: 50, RunMs: 5, KeyMissMs: 800},
+		{Hash: 2, Forwarded: 40, Template: "GET /both", Calls: 200, RunMs: 10},
 	})
 	want := api.FunctionRoutes{OtherCalls: 22, Routes: []api.Route{
 		{Template: "GET /both", Calls: 300, RunMs: 10}, {Template: "GET /pinned", Calls: 50, RunMs: 5, KeyMissMs: 800},

@@ -216,9 +216,8 @@ func TestSourcesStayInAllowedZones(t *testing.T) {
 	t.Parallel()
 	d := newSourceFixture(t)
 	d.add("first", `, "broker": "kafka"`, 200, `"zone":"core"`)
-	d.z.Deployed["default/f"] = api.Function{Tenant: "default", Name: "f", Version: 1, Extras: api.Extras{
-		Sites: []string{"far", "west"},
-	}}
+	d.z.Deployed["default/f"] = api.Function{Tenant: "default", Name: "f", Version: 1,
+		Sites: []string{"far", "west"}}
 	d.want(d.do("GET", "/v1/sources/first", "", ""), 200, "function f runs only in zones far, west")
 	d.add("pinned", ``, 200, `"zone":"far"`)
 	d.add("s", `, "zone": "test"`, 400, "runs only in")

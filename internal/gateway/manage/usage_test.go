@@ -63,7 +63,7 @@ func TestNewTenantDoesNotSeeTheOldUsage(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.want(d.do("GET", "/v1/tenants/acme/as/usage?month="+string(month), opToken, ""), http.StatusForbidden, "earlier")
-	acme := gateway.Caller{Identity: gateway.Identity{Tenant: "acme"}}
+	acme := gateway.Caller{Tenant: "acme"}
 	if err := checkOwnMonth(d.access, acme, month.Plus(2)); err != nil {
 		t.Error(err)
 	}

@@ -29,7 +29,7 @@ import (
 func (s *Store) begin(key string) *jetstream.ObjectInfo {
 	return &jetstream.ObjectInfo{
 		Bucket: s.cfg.Bucket, NUID: rand.Text(), Digest: jetstream.GetObjectDigestValue(sha256.New()),
-		ObjectMeta: jetstream.ObjectMeta{Name: key, Opts: &jetstream.ObjectMetaOptions{ChunkSize: uint32(s.cfg.ChunkBytes)}},
+		Name: key, Opts: &jetstream.ObjectMetaOptions{ChunkSize: uint32(s.cfg.ChunkBytes)},
 	}
 }
 

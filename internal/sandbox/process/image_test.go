@@ -88,7 +88,7 @@ func configured(t *testing.T, script string, settings map[string]any, layers ...
 	dir := t.TempDir()
 	fn := &api.Function{
 		Tenant: "t", Name: "f", Version: 1, Runtime: api.RuntimeProcess, MemoryMB: 128, Timeout: time.Minute,
-		Extras: api.Extras{Package: api.PackageImage},
+		Package: api.PackageImage,
 	}
 	put := func(folder string, content []byte) (digest string) {
 		sum := sha256.Sum256(content)

@@ -25,7 +25,7 @@ type prestarted struct {
 func (r *Runtime) Prestart(interpreter string) {
 	r.prestart(&api.Function{
 		Runtime: api.RuntimeProcess, MemoryMB: 128,
-		Extras: api.Extras{Interpreter: interpreter, Isolated: true, HoldMemory: true},
+		Interpreter: interpreter, Isolated: true, HoldMemory: true,
 	})
 }
 

@@ -32,7 +32,7 @@ func TestTimeoutsDoNotLowerTheIsolation(t *testing.T) {
 	if !slices.Equal(got.capabilities(), want.capabilities()) {
 		t.Errorf("the node has %v, want %v", got.capabilities(), want.capabilities())
 	}
-	if network := got.network(&api.Function{Extras: api.Extras{Isolated: true}}); network != api.NetworkOutbound {
+	if network := got.network(&api.Function{Isolated: true}); network != api.NetworkOutbound {
 		t.Errorf("functions get the network %q", network)
 	}
 }

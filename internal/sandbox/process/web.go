@@ -38,7 +38,7 @@ var (
 )
 
 func newWebServer(b *box) *webServer {
-	s := &webServer{concurrent: concurrent{box: b}}
+	s := &webServer{box: b}
 	if b.fn.SingleServer {
 		s.silence.routes = routes{}
 	}

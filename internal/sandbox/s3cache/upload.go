@@ -146,7 +146,7 @@ func (c *Cache) finish(u *upload, a *accepted) {
 // join takes the listed parts out of the upload. It returns nil unless they are certainly the object with this ETag:
 // another node may have uploaded a part again, and not every store compares the ETags in the list.
 func (u *upload) join(list []listedPart, etag string, date int64) *content {
-	o := &content{version: version{target: u.target, etag: etag, modified: date}, uploaded: true}
+	o := &content{target: u.target, etag: etag, modified: date, uploaded: true}
 	sums := md5.New()
 	for i, listed := range list {
 		p := u.parts[listed.PartNumber]

@@ -111,8 +111,8 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 		z := &zone{name: string(rune('a' + i))}
 		w.zones = append(w.zones, z)
 		for i := range 3 {
-			s := &scheduler{process: process{world: w, name: fmt.Sprintf("%s-s%d", z.name, i)}, zone: z}
-			n := &node{process: process{world: w, name: fmt.Sprintf("%s-n%d", z.name, i)}, zone: z}
+			s := &scheduler{world: w, name: fmt.Sprintf("%s-s%d", z.name, i), zone: z}
+			n := &node{world: w, name: fmt.Sprintf("%s-n%d", z.name, i), zone: z}
 			n.listsNothing = seed%10 == 4 && i == 0
 			z.schedulers, z.nodes = append(z.schedulers, s), append(z.nodes, n)
 		}

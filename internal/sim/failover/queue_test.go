@@ -51,10 +51,9 @@ func (s *scheduler) Inherited(id string) bool {
 // accept queues a call. Some fail their first attempt, and some are canceled.
 func (w *world) accept(c *call) {
 	z := c.zone
-	c.queued = &queued{call: c, Message: async.Message{
+	c.queued = &queued{call: c,
 		Seq: uint64(len(z.queue) + 1), Accepted: w.now,
-		Call: &api.Invocation{ID: c.name, Tenant: "t", Function: c.fn, Async: true},
-	}}
+		Call: &api.Invocation{ID: c.name, Tenant: "t", Function: c.fn, Async: true}}
 	w.describeJob(c.queued.Call)
 	z.queue = append(z.queue, c.queued)
 	switch w.rng.IntN(10) {

@@ -61,7 +61,7 @@ func (w *world) publish() {
 }
 
 func (t *topic) add(key string, poison bool) {
-	m := &message{Message: broker.Message{Topic: key, Offset: int64(len(t.messages))}, poison: poison}
+	m := &message{Topic: key, Offset: int64(len(t.messages)), poison: poison}
 	for _, earlier := range t.messages {
 		if earlier.Topic == key {
 			m.previous = earlier

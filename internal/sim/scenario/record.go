@@ -399,7 +399,7 @@ func (f *RecordFunction) spec(artifact int) api.Function {
 			Deadline: time.Duration(min(f.DeadlineMs, 1e12)) * time.Millisecond, Share: f.DeadlineShare,
 			PriceWeight: f.PriceWeight, MissWeight: f.MissWeight,
 		},
-		Needs: f.Needs.Clone(), MinWarm: f.MinWarm, Extras: api.Extras{Concurrency: f.Concurrency},
+		Needs: f.Needs.Clone(), MinWarm: f.MinWarm, Concurrency: f.Concurrency,
 	}
 }
 

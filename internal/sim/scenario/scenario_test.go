@@ -196,8 +196,8 @@ func TestTheDocumentedScenario(t *testing.T) {
 	for _, v := range []any{Scenario{}, PolicyConfig{}, Scheduler{}, Network{}, Learn{}, Runtime{}, Objects{}, Function{},
 		Population{}, Link{}, Calls{}, Callers{}, Zone{}, Nodes{}, Change{}} {
 		typ := reflect.TypeOf(v)
-		for i := range typ.NumField() {
-			if key := typ.Field(i).Tag.Get("yaml"); key != "" && !regexp.MustCompile(`\b`+key+`:`).MatchString(yaml.String()) {
+		for field := range typ.Fields() {
+			if key := field.Tag.Get("yaml"); key != "" && !regexp.MustCompile(`\b`+key+`:`).MatchString(yaml.String()) {
 				t.Errorf("docs/reference/scenarios.md does not mention %s of %s", key, typ.Name())
 			}
 		}
@@ -269,7 +269,7 @@ func TestCompareIsPairedAndRepeats(t *testing.T) {
 		t.Fatalf("%d rows of CSV, %v", len(rows), err)
 	}
 	head := strings.Join(rows[0], ",")
-	for _, col := range strings.Split(
+	for col := range strings.SplitSeq(
 		"policy,workload,function,calls,answered,refused,mean_ms,p50_ms,p95_ms,p99_ms,exec_mean_ms,"+
 			"delay_mean_ms,misses,cold_starts,fetched_bytes,mean_ci95_ms",
 		",",
@@ -377,7 +377,7 @@ func TestCountsHaveIntervals(t *testing.T) {
 		}
 	}
 	got := fields(&all.Rows[0])
-	for _, name := range strings.Fields(
+	for name := range strings.FieldsSeq(
 		"calls answered refused misses cold_starts fetched_bytes forwarded delayed failed deadlines",
 	) {
 		mean, half := stats.MeanCI(each[name])
@@ -386,7 +386,7 @@ func TestCountsHaveIntervals(t *testing.T) {
 			t.Errorf("%s: %v±%v, want %v±%v", name, got[name], got[name+"_ci95"], 3*mean, 3*half)
 		}
 	}
-	for _, name := range strings.Fields("mean p50 p95 p99 exec_mean delay_mean queue_mean") {
+	for name := range strings.FieldsSeq("mean p50 p95 p99 exec_mean delay_mean queue_mean") {
 		mean, half := stats.MeanCI(each[name+"_ms"])
 		if math.Abs(got[name+"_ms"]-mean) > 1e-9*mean || math.Abs(got[name+"_ci95_ms"]-half) > 1e-9*mean {
 			t.Errorf("%s: %v±%v, want %v±%v", name, got[name+"_ms"], got[name+"_ci95_ms"], mean, half)

@@ -51,7 +51,7 @@ func TestSmallSitesFindTheFasterHub(t *testing.T) {
 }
 
 func TestScenesOfSitesAreValid(t *testing.T) {
-	for _, name := range strings.Fields("sites slow-link rare equal small-hub full-hub late one-faster site-only") {
+	for name := range strings.FieldsSeq("sites slow-link rare equal small-hub full-hub late one-faster site-only") {
 		if _, err := Read(strings.NewReader(edgeScene(t, name))); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}

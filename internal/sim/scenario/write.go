@@ -90,8 +90,8 @@ func WriteCSV(w io.Writer, results []*Result) error {
 	c := csv.NewWriter(w)
 	t := reflect.TypeFor[Row]()
 	var head []string
-	for i := range t.NumField() {
-		name, _, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
+	for field := range t.Fields() {
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		head = append(head, name)
 	}
 	if err := c.Write(head); err != nil {

@@ -39,7 +39,7 @@ func must[T any](v T, err error) T {
 }
 
 func down(subject string, v any) Message {
-	return Message{Request: Request{Subject: subject}, Data: must(wire.Encode(v))}
+	return Message{Subject: subject, Data: must(wire.Encode(v))}
 }
 
 func up(subject string, v any) Message {

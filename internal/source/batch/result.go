@@ -33,9 +33,8 @@ func (f *Format) Result(records []*source.Record, a *wire.Response) source.Resul
 
 func (f *Format) outcome(records []*source.Record, a *wire.Response) source.Result {
 	failed := func(code api.Code, reason string) source.Result {
-		return source.Result{Outcome: source.Failed, Failure: source.Failure{
-			Code: code, Reason: clip(cmp.Or(reason, string(code)), maxReason), Response: clip(a.Result, maxResponse),
-		}}
+		return source.Result{Outcome: source.Failed,
+			Code: code, Reason: clip(cmp.Or(reason, string(code)), maxReason), Response: clip(a.Result, maxResponse)}
 	}
 	if a.Code != api.CodeOK {
 		r := failed(a.Code, cmp.Or(a.ErrorMessage(), a.Message))

@@ -216,11 +216,10 @@ func (m *Manager) subscription(r *api.Resource) (_ *subscription, err error) {
 		}
 	}
 	group := strings.Join([]string{"rubato", r.Tenant, r.Name, r.Source.ID}, "_")
-	s := &subscription{Subscription: broker.Subscription{
+	s := &subscription{
 		Tenant: r.Tenant, Source: r.Name, ID: r.Source.ID, Group: group, ClientID: group + "_" + m.zone,
 		Topics: r.Source.Topics, Earliest: r.Source.Start == api.StartEarliest,
-		Log: m.deps.Log.With("tenant", r.Tenant, "source", r.Name), Leads: m.deps.Zone.Leads,
-	}}
+		Log: m.deps.Log.With("tenant", r.Tenant, "source", r.Name), Leads: m.deps.Zone.Leads}
 	if s.kind, s.driver, s.Endpoint, err = m.deps.Brokers.Resolve(r.Tenant, r.Source, secret); err != nil {
 		return nil, err
 	}

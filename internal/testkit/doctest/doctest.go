@@ -17,7 +17,7 @@ func Blocks(t testing.TB, page string) map[string]string {
 		t.Fatal(err)
 	}
 	out := map[string]string{}
-	for _, section := range strings.Split("top"+string(text), "\n## ") {
+	for section := range strings.SplitSeq("top"+string(text), "\n## ") {
 		title, body, _ := strings.Cut(section, "\n")
 		if title = strings.ReplaceAll(strings.ToLower(title), " ", "-"); strings.HasPrefix(title, "top#") {
 			title = "top"

@@ -178,7 +178,7 @@ func (m *Machine) login(user string) (*ssh.Client, error) {
 	c, channels, requests, err := ssh.NewClientConn(conn, m.address, &ssh.ClientConfig{
 		User: user, Auth: []ssh.AuthMethod{ssh.PublicKeys(m.key)},
 		HostKeyCallback: ssh.InsecureIgnoreHostKey(),
-		Config:          ssh.Config{Ciphers: []string{ssh.CipherChaCha20Poly1305}}, // the fastest under emulation
+		Ciphers:         []string{ssh.CipherChaCha20Poly1305}, // the fastest under emulation
 	})
 	if err != nil {
 		return nil, fmt.Errorf("log in as %s: %w", user, err)

@@ -129,7 +129,7 @@ func (l *Link) Rejected(t *Transfer) {
 
 // Copy counts a download of stored objects from the other zone's site.
 func (l *Link) Copy(now time.Time, bytes int64) *Transfer {
-	t := &Transfer{Traffic: Traffic{Down: Load{Bulk: bytes, Pulled: true}}, sentAt: now}
+	t := &Transfer{Down: Load{Bulk: bytes, Pulled: true}, sentAt: now}
 	t.downAheadMB = l.down.enqueue(now, t.Down)
 	return t
 }

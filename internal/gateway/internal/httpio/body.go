@@ -69,7 +69,7 @@ func (p Pacer) Handler(h http.HandlerFunc) http.Handler {
 			return
 		}
 		body := &Body{
-			ReadCloser: r.Body, conn: http.NewResponseController(w), clock: clock{grace: p.Grace}, want: r.ContentLength,
+			ReadCloser: r.Body, conn: http.NewResponseController(w), grace: p.Grace, want: r.ContentLength,
 			expecting: r.Header.Get("Expect") != "",
 		}
 		_ = body.deadline(time.Now().Add(p.Grace)) // fails if the connection is broken; then the first read fails, too

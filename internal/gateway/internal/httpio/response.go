@@ -77,7 +77,7 @@ type Writer struct {
 
 // Writer begins a response body.
 func (p Pacer) Writer(w http.ResponseWriter) *Writer {
-	return &Writer{w: w, conn: http.NewResponseController(w), clock: clock{grace: p.Grace}}
+	return &Writer{w: w, conn: http.NewResponseController(w), grace: p.Grace}
 }
 
 func (p *Writer) deadline(at time.Time) error {

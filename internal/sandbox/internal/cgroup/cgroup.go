@@ -235,7 +235,7 @@ func kill(dir string) error {
 func processes(dir string) ([]int, error) {
 	b, err := ReadFile(filepath.Join(dir, "cgroup.procs"))
 	var pids []int
-	for _, s := range strings.Fields(string(b)) {
+	for s := range strings.FieldsSeq(string(b)) {
 		// 0 is a process outside this PID namespace. kill(0) would signal our own process group.
 		if pid, err := strconv.Atoi(s); err == nil && pid > 0 {
 			pids = append(pids, pid)

@@ -52,7 +52,7 @@ func controllerDirs(groups, mounts string) map[string]string {
 		if len(f) != 3 {
 			continue
 		}
-		for _, controller := range strings.Split(f[1], ",") {
+		for controller := range strings.SplitSeq(f[1], ",") {
 			if dir := groupDir(mounts, controller, f[2]); dir != "" {
 				dirs[controller] = dir
 			}

@@ -76,7 +76,7 @@ func zipped(t *testing.T, files ...zipFile) (*api.Function, string) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	fn := &api.Function{Artifact: put(t, dir, b.Bytes()), Extras: api.Extras{Package: api.PackageZip}}
+	fn := &api.Function{Artifact: put(t, dir, b.Bytes()), Package: api.PackageZip}
 	return fn, filepath.Join(dir, fn.Artifact)
 }
 

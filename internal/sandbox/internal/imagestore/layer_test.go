@@ -26,7 +26,7 @@ func unpacked(t *testing.T, headers ...tar.Header) (string, error) {
 		t.Fatal(err)
 	}
 	s, dir := newStore(t), t.TempDir()
-	fn := &api.Function{Artifact: put(t, dir, []byte("{}")), Extras: api.Extras{Package: api.PackageImage}}
+	fn := &api.Function{Artifact: put(t, dir, []byte("{}")), Package: api.PackageImage}
 	fn.Layers = []api.Layer{{Artifact: put(t, filepath.Join(dir, "layers"), b.Bytes())}}
 	f, err := s.Open(t.Context(), fn, filepath.Join(dir, fn.Artifact), Access{})
 	if err != nil {

@@ -20,7 +20,7 @@ type network struct {
 func (n *network) denyList(servers ...string) *denyList {
 	d := newDenyList(servers, slog.New(slog.NewTextHandler(&n.log, nil)))
 	d.lookup = func(_ context.Context, _, host string) (addrs []netip.Addr, err error) {
-		for _, a := range strings.Fields(n.hosts[host]) {
+		for a := range strings.FieldsSeq(n.hosts[host]) {
 			addrs = append(addrs, netip.MustParseAddr(a))
 		}
 		if addrs == nil {

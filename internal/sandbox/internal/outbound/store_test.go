@@ -14,8 +14,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/rubato-faas/rubato/internal/sandbox"
 )
 
 // recorder keeps what is written to it, and has nothing to read.
@@ -117,7 +115,7 @@ func served(ctx context.Context, t *testing.T, request string, handler http.Hand
 	t.Helper()
 	inner, function := pair(t)
 	c := &intercepted{
-		store: &Store{Store: sandbox.Store{Hosts: []string{"s3.test"}, Port: 80, Handler: handler}}, inner: inner,
+		store: &Store{Hosts: []string{"s3.test"}, Port: 80, Handler: handler}, inner: inner,
 		closed: func() bool { return false }, log: slog.New(slog.DiscardHandler),
 	}
 	var serving sync.WaitGroup

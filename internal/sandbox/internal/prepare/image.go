@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/rubato-faas/rubato/internal/sandbox/internal/rootfs"
@@ -86,11 +87,12 @@ func (s *Spec) mountImage() error {
 	if err := os.Chdir(s.ImageDir); err != nil {
 		return err
 	}
-	lower := s.Image[0]
+	var lower strings.Builder
+	lower.WriteString(s.Image[0])
 	for _, layer := range s.Image[1:] {
-		lower += ":" + layer
+		lower.WriteString(":" + layer)
 	}
-	return failed("mount", "overlay", overlay(s.Root, lower, s.Root, s.User))
+	return failed("mount", "overlay", overlay(s.Root, lower.String(), s.Root, s.User))
 }
 
 // overlay mounts the directories in lower at target. Changes go below the directory changes, and are never synced.

@@ -71,11 +71,11 @@ func firstOutcome(body sandbox.Stream, contentType string, fromURL bool) Outcome
 	// An HTTP response that has not begun can still be an error. Other callers get the bytes first, and then the error.
 	if err != nil && !complete && (fromURL || len(first) == 0) {
 		if reported, ok := errors.AsType[*functionError](err); ok {
-			return Outcome{Result: sandbox.Result{FunctionError: reported.doc}}
+			return Outcome{FunctionError: reported.doc}
 		}
 		return Outcome{Err: truncated(err)}
 	}
-	o := Outcome{Result: sandbox.Result{Payload: first}}
+	o := Outcome{Payload: first}
 	if fromURL {
 		if resp, ok := parseResponse(contentType, first, complete); ok {
 			o.Payload = resp.streamed()

@@ -11,7 +11,7 @@ import (
 func Placeholder(fn *api.Function) *api.Function {
 	p := &api.Function{
 		Runtime: api.RuntimeProcess,
-		Extras:  api.Extras{Package: api.PackageZip, Interpreter: fn.Interpreter, Isolated: true},
+		Package: api.PackageZip, Interpreter: fn.Interpreter, Isolated: true,
 	}
 	if fn.Web != nil {
 		p.Web = &api.Web{}

@@ -65,7 +65,7 @@ func TestCloseCancelsAStart(t *testing.T) {
 }
 
 func handler(interpreter string, memoryMB int) *api.Function {
-	return &api.Function{MemoryMB: memoryMB, Extras: api.Extras{Interpreter: interpreter, HoldMemory: true}}
+	return &api.Function{MemoryMB: memoryMB, Interpreter: interpreter, HoldMemory: true}
 }
 
 func TestOnlyNodeNeedsTheSameMemory(t *testing.T) {
