@@ -65,9 +65,10 @@ func TestApplyHasAKeyForEveryFlag(t *testing.T) {
 		t.Fatal(err)
 	}
 	root := newRoot(func(string) string { return "" })
-	// A rollout covers the whole application, so its flags are no keys of a function.
+	// A rollout covers the whole application, so its flags are no keys of a function. Neither are
+	// confirmations.
 	notOfFunctions := []string{"reset", "waves", "bake", "wave-timeout",
-		"atomic", "slow-margin", "ignore-zone"}
+		"atomic", "slow-margin", "ignore-zone", "keep-aliases"}
 	for _, c := range []struct {
 		command, section, argument string
 		keys                       map[string]any

@@ -123,7 +123,8 @@ func TestImportedWorkerGetsVariablesAndTriggers(t *testing.T) {
 			scheduled(tick, env) { console.log("tick of", tick.cron) }}`,
 	})
 	sh := installShell(t, dir)
-	sh("rubato deploy first p --build", "ignored in wrangler.toml: vars.MODE, triggers.")
+	sh("! rubato deploy first p --build", "ignored in wrangler.toml: vars.MODE.")
+	sh("rubato deploy first p --build --env MODE=own", "ignored in wrangler.toml: triggers.")
 	sh("cd p; rubato import wrangler.toml; cat app.yaml; rubato apply", "0 3 * * SUN", "!ignored")
 	sh(`curl -sS -H 'Host: localhost' -H 'Connection: X-Forwarded-For' -d '' `+
 		`"$RUBATO_SERVER/function/w.$RUBATO_TENANT/cdn-cgi/handler/scheduled?cron=a"`, "visitor in strict")

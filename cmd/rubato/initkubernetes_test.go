@@ -129,7 +129,7 @@ func TestReleasesAndPlainMachinesFormOneCluster(t *testing.T) {
 	if code, said := initIn(pods, "add d=10.0.0.4"); code != 2 || !strings.Contains(said, "cannot reach the pods") {
 		t.Errorf("exit code %d: %s", code, said)
 	}
-	initIn(pods, "add --site shop till=10.1.0.1")
+	initIn(pods, "add --unconfined --site shop till=10.1.0.1")
 	if cfg := loadPod(t, filepath.Join(pods, "till"), "till"); cfg.Hub[0] != "hub.example.com:7422" {
 		t.Errorf("the hub is at %v", cfg.Hub)
 	}

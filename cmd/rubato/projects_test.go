@@ -77,7 +77,8 @@ func TestAzureCustomHandlers(t *testing.T) {
 	needtest.Programs(t, "python3")
 	const host = `{"customHandler": {"enableForwardingHttpRequest": %t,
 		"description": {"defaultExecutablePath": "python", "arguments": ["handler.py"]}}}`
-	const function = `{"bindings": [{"type": "httpTrigger", "name": "req", "route": %q, "methods": ["get", "put"]},
+	const function = `{"bindings": [{"type": "httpTrigger", "name": "req", "route": %q, "methods": ["get", "put"],
+		"authLevel": "anonymous"},
 		{"type": "http", "direction": "out", "name": %q}]}`
 	dir := t.TempDir()
 	writeSources(t, dir, map[string]string{

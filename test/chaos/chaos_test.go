@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
 )
 
@@ -180,6 +181,13 @@ func finish(t *testing.T, l *load) *verdict {
 	for _, p := range l.c.processes() {
 		if line := p.logged(wire.ErrMalformed.Error()); line != "" {
 			t.Errorf("%s could not decode a message: %s", p.name, line)
+		}
+	}
+	for _, z := range l.c.zones {
+		for i, p := range z.schedulers {
+			if !z.lost && !p.ended() && l.c.release == "" { // 0.11.0 lacks the profile
+				clustertest.WantNoLeaks(t, z.at(i, 1))
+			}
 		}
 	}
 	const most = 20

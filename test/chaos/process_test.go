@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -20,6 +21,9 @@ import (
 
 // poller has a fixed interval, since the report has the times that some waits take.
 var poller = polltest.Poller{Timeout: time.Minute, Interval: 20 * time.Millisecond}
+
+// withoutFloor lets functions write to the ledger, which is a file of the test.
+var withoutFloor = []string{"RUBATO_NODE_MIN_ISOLATION=process", "RUBATO_SITE_NODE_MIN_ISOLATION=process"}
 
 // process is a daemon that can be killed and started again. One goroutine uses it at a time.
 type process struct {
@@ -45,7 +49,7 @@ func (p *process) start() error {
 	if p.machine != nil { // nsenter becomes the program, with the same process id
 		p.cmd = exec.Command("nsenter", append(append(p.machine.enter(), p.program), p.args...)...)
 	}
-	p.cmd.Stdout, p.cmd.Stderr, p.cmd.Env = log, log, append(os.Environ(), p.env...)
+	p.cmd.Stdout, p.cmd.Stderr, p.cmd.Env = log, log, slices.Concat(os.Environ(), withoutFloor, p.env)
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := p.cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", p.name, err)

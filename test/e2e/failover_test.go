@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
 	"github.com/rubato-faas/rubato/zonesched/admin"
@@ -28,6 +29,7 @@ func TestLeaderKilledOverLongCalls(t *testing.T) {
 	cb := connect(t, "default", s.zone("edge", "edge", "edge-s2"))
 	nodesUp(t, cb, 2)
 	rubato(t, a, "deploy", "sleeper", guest(t), "--memory", "64")
+	defer clustertest.WantNoLeaks(t, cb, "g1")
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	polltest.NoError(t, "known at the standby", func() error {

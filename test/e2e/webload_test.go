@@ -12,6 +12,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"github.com/rubato-faas/rubato/internal/testkit/clustertest"
 	"github.com/rubato-faas/rubato/internal/testkit/soaktest"
 )
 
@@ -59,6 +60,9 @@ func TestLargeBodiesAndManyConnections(t *testing.T) {
 			s.node("core", "core-n1", 2)
 			nodesUp(t, connect(t, "default", gateways["core"]), 1)
 			deployWeb(t, []string{gateways["core"], gateways["edge"]}, "--only-zone", "core", "--run-timeout", "10m")
+			for _, gateway := range gateways {
+				defer clustertest.WantNoLeaks(t, connect(t, "default", gateway), "g1")
+			}
 			v := visit(gateways[zone])
 			shortCalls(t, v)
 			transferGiB(t, s, v)

@@ -192,7 +192,8 @@ func TestBackup(t *testing.T) {
 	for _, file := range files {
 		dir := t.TempDir()
 		c := up(t, dir)
-		run(t, rubato, "restore", file, "--nats", c.Servers.NATSURL, "--hub-key", filepath.Join(dir, "hub.key"))
+		run(t, rubato, "restore", file, "--sources", "--nats", c.Servers.NATSURL,
+			"--hub-key", filepath.Join(dir, "hub.key"))
 		checkContent(t, c, filepath.Dir(file))
 	}
 }

@@ -112,10 +112,9 @@ const recordColumns = [
 
 /** @param {string} name */
 async function changes(name) {
-  /** @type {{records: object[], next?: string, off?: string}} */
+  /** @type {{records: object[], next?: string}} */
   const page = await api(`/audit${query({tenant: name, limit: mostRecords})}`);
   return [
-    page.off && warning(`Incomplete: ${page.off}.`),
     page.records.length ? fixedTable("Latest changes", recordColumns, r => `${r.unix_ms} ${r.revision}`, page.records) :
       quiet("None are recorded."),
     page.next && more("audit", name),
