@@ -15,7 +15,7 @@ func TestColdStartsWhereTheLayersAre(t *testing.T) {
 		f, _ := b.view().Function("t/f")
 		f.Name, f.Version, f.Artifact = name, version, strings.Repeat(name, 64)[:64]
 		for _, l := range layers {
-			f.Layers = append(f.Layers, api.Layer{Artifact: strings.Repeat(l, 64), Bytes: 20e6})
+			f.Layers = append(f.Layers, api.Layer{Artifact: strings.Repeat(l, 64), Bytes: wire.LargeBytes / 5})
 		}
 		b.step(&Event{Kind: EvFunctions, Functions: []api.Function{f}})
 	}
@@ -51,7 +51,7 @@ func TestColdStartsWhereTheLayersAre(t *testing.T) {
 func TestLayersDoNotMakeCallsLate(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.WhenLate = LateReject })
 	f, _ := b.view().Function("t/deadline")
-	f.Name, f.Layers = "new", []api.Layer{{Artifact: strings.Repeat("1", 64), Bytes: api.MaxArtifactBytes}}
+	f.Name, f.Layers = "new", []api.Layer{{Artifact: strings.Repeat("1", 64), Bytes: wire.LargeBytes - 1<<20}}
 	b.step(&Event{Kind: EvFunctions, Functions: []api.Function{f}})
 	hb := b.report("n1", 1, 0)
 	hb.Labels.Runs = []string{api.RunsZip}
@@ -67,7 +67,7 @@ func TestImagesStartWhereMostOfTheirLayersAre(t *testing.T) {
 		f, _ := b.view().Function("t/f")
 		f.Name, f.Artifact, f.Package = name, strings.Repeat(name, 64)[:64], api.PackageImage
 		for _, l := range layers {
-			f.Layers = append(f.Layers, api.Layer{Artifact: strings.Repeat(l, 64), Bytes: 20e6})
+			f.Layers = append(f.Layers, api.Layer{Artifact: strings.Repeat(l, 64), Bytes: wire.LargeBytes / 5})
 		}
 		b.step(&Event{Kind: EvFunctions, Functions: []api.Function{f}})
 	}

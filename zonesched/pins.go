@@ -106,7 +106,7 @@ func (z *Zone) sendElsewhere(now time.Time, c *call, g *grantIn, resumed bool, o
 
 // forwardOrReject forwards a waiting call that no node here can run, or rejects it with r.
 func (z *Zone) forwardOrReject(now time.Time, c *call, r *rejection, out []Action) []Action {
-	if g := z.peers.elsewhere(now, c); g != nil {
+	if g := z.peers.elsewhere(now, c); g != nil && !z.isolation.blocks(now, &z.cfg, c) {
 		return z.sendElsewhere(now, c, g, false, out)
 	}
 	return z.respond(now, c, c.rejection(r), out)

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"bytes"
 	"fmt"
 	"reflect"
 	"slices"
@@ -79,92 +78,15 @@ func TestPublishedVersionsAreLimited(t *testing.T) {
 	}})
 }
 
-// TestVersion2 needs version 2 for each new feature, in the log and in snapshots, and not for the others.
-func TestVersion2(t *testing.T) {
-	with := func(change func(*api.Function)) Command {
-		f := function("acme", "f")
-		f.Runtime = api.RuntimeProcess
-		change(f)
-		return Command{Kind: PutFunction, Function: f}
-	}
-	plain := with(func(*api.Function) {})
-	for name, cmds := range map[string][]Command{
-		"capitals": {with(func(f *api.Function) { f.Name = "MyFunction" })},
-		"a setting": {with(func(f *api.Function) {
-			f.Tags, f.HTTP, f.AtMostOnce = map[string]string{"team": "a"}, &api.HTTP{Origins: []string{"*"}}, true
-		})},
-		"publish": {plain, {Kind: PublishVersion, Tenant: "acme", Name: "f"}},
-		"alias":   {plain, {Kind: PutAlias, Tenant: "acme", Name: "f", Alias: &api.Alias{Name: "live", Version: 1}}},
-	} {
-		s := newScript(t)
-		for _, cmd := range cmds {
-			s.ok(cmd)
-		}
-		last := cmds[len(cmds)-1]
-		raw, err := EncodeCommand(last)
-		if err != nil || raw[0] != 2 || s.c.Version() != 2 {
-			t.Errorf("%s: entry of version %d, %v; catalog of version %d", name, raw[0], err, s.c.Version())
-		}
-		raw[0] = 1
-		if r, err := New().ApplyEncoded(1, raw); err != nil || r.Code != api.CodeInvalid {
-			t.Errorf("%s as version 1: %+v, %v", name, r, err)
-		}
-		var buf bytes.Buffer
-		if _, err := s.c.Snapshot().WriteTo(&buf); err != nil || buf.Bytes()[len(snapshotMagic)] != 2 {
-			t.Errorf("%s: snapshot of version %d, %v", name, buf.Bytes()[len(snapshotMagic)], err)
-		}
-		back, err := Restore(&buf)
-		if err != nil || !reflect.DeepEqual(back.Functions(""), s.c.Functions("")) || back.Version() != 2 {
-			t.Errorf("%s: restored %+v, %v", name, back, err)
-		}
-	}
-}
-
-// Settings that are only kept for clients need version 3 of the log. Schedulers that read less get the function, too,
-// because it runs the same without them.
-func TestKeptSettingsNeedVersion3(t *testing.T) {
+func TestKeptSettingsAreLimited(t *testing.T) {
 	kept := function("acme", "f")
 	kept.Runtime, kept.Package = api.RuntimeProcess, api.PackageZip
 	kept.Kept = map[string]string{"TracingConfig": `{"Mode":"Active"}`}
-	s := newScript(t)
-	s.ok(Command{Kind: PutFunction, Function: function("acme", "f")})
-	put := Command{Kind: PutFunction, Function: kept}
+	s, put := newScript(t), Command{Kind: PutFunction, Function: kept}
 	s.ok(put)
-	raw, err := EncodeCommand(put)
-	if err != nil || raw[0] != 3 || s.c.Version() != 3 {
-		t.Fatalf("entry of version %d, %v; catalog of version %d", raw[0], err, s.c.Version())
-	}
-	for v := byte(1); v < 3; v++ {
-		raw[0] = v
-		if r, err := New().ApplyEncoded(1, raw); err != nil || r.Code != api.CodeInvalid {
-			t.Errorf("as version %d: %+v, %v", v, r, err)
-		}
-	}
-	var buf bytes.Buffer
-	if _, err := s.c.Snapshot().WriteTo(&buf); err != nil || buf.Bytes()[len(snapshotMagic)] != 3 {
-		t.Errorf("snapshot of version %d, %v", buf.Bytes()[len(snapshotMagic)], err)
-	}
-	back, err := Restore(&buf)
-	if err != nil || !reflect.DeepEqual(back.Functions(""), s.c.Functions("")) || back.Version() != 3 {
-		t.Errorf("restored %+v, %v", back, err)
-	}
-	s.ok(Command{Kind: DeleteFunction, Tenant: "acme", Name: "f"})
-	buf.Reset()
-	if _, err := s.c.Snapshot().WriteTo(&buf); err != nil || buf.Bytes()[len(snapshotMagic)] != 1 {
-		t.Errorf("without the function, the snapshot has version %d, %v", buf.Bytes()[len(snapshotMagic)], err)
+	if back := s.restored(t); !reflect.DeepEqual(back.Functions(""), s.c.Functions("")) {
+		t.Errorf("restored %+v", back.Functions(""))
 	}
 	kept.Kept["LoggingConfig"] = fmt.Sprintf("%04096d", 1)
 	s.refused(api.CodeInvalid, put)
-}
-
-func TestCallerHeadersNeedVersion3(t *testing.T) {
-	plain, named := function("acme", "f"), function("acme", "f")
-	named.HTTP = &api.HTTP{Public: true, CallerHeaders: []string{"X-Shop"}}
-	s := newScript(t)
-	s.ok(Command{Kind: PutFunction, Function: plain})
-	put := Command{Kind: PutFunction, Function: named}
-	if raw, err := EncodeCommand(put); err != nil || raw[0] != 3 {
-		t.Errorf("entry of version %d, %v", raw[0], err)
-	}
-	s.ok(put)
 }

@@ -37,8 +37,8 @@ func TestControlsOutliveVersionsButNotTheFunction(t *testing.T) {
 	s.ok(put)
 	c := s.restored(t)
 	if got := c.Function("acme", "f").Releases().Controls; got.MaxRunning == nil || *got.MaxRunning != 0 ||
-		got.Async != policy || c.Version() != 4 {
-		t.Errorf("controls %+v in a snapshot of version %d", got, c.Version())
+		got.Async != policy {
+		t.Errorf("controls %+v", got)
 	}
 	s.ok(Command{Kind: DeleteFunction, Tenant: "acme", Name: "f"})
 	s.ok(put)
@@ -100,11 +100,4 @@ func TestOnlyResumeEndsAPause(t *testing.T) {
 	s.ok(resume)
 	want(false, 7)
 
-	withPath := set("")
-	withPath.Resource.Schedule.Path = "/job"
-	for _, c := range []Command{pause, resume, withPath} {
-		if c.Version() != 5 {
-			t.Errorf("%v has version %d", c, c.Version())
-		}
-	}
 }

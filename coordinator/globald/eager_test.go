@@ -32,9 +32,6 @@ func TestOnlyNewFunctionsGetEagerForwarding(t *testing.T) {
 		change(put("first"), true)
 		change(put("first"), true) // a retry, although the function exists now
 		change(put("second"), true)
-		if backup := request[wire.CatalogChanges](b, wire.SubjectCatalog, &wire.CatalogPull{Reads: 7}); backup.Rev == 0 {
-			t.Errorf("the backup command of 0.7.0 is rejected: %+v", backup)
-		}
 		change(catalog.Command{Kind: catalog.SetEagerForwarding, Tenant: "t", Name: "f", Controls: &api.Controls{}}, false)
 		change(put("third"), false)
 	})

@@ -54,7 +54,7 @@ func oldReplicasAreNamed(t *testing.T) {
 	b := newBed(t, 1, nil, nil)
 	bus := b.hub.Connect()
 	defer func() { _ = bus.Close() }()
-	answers := map[string]wire.HealthCheck{"new": {LogVersion: 10}, "old": {LogVersion: 9}, "ancient": {LogVersion: 8}}
+	answers := map[string]wire.HealthCheck{"new": {LogVersion: 11}, "old": {LogVersion: 10}, "ancient": {LogVersion: 9}}
 	if _, err := bus.Subscribe(wire.SubjectAnnounce, "", func(m *messaging.Msg) {
 		var a wire.Announce
 		if err := wire.Decode(m.Data, &a); err != nil {
@@ -70,18 +70,18 @@ func oldReplicasAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	lead := b.leader()
-	if err := lead.peers.checkReaders(b.ctx, 10, []string{lead.ID(), "new"}); err != nil {
+	if err := lead.peers.checkReaders(b.ctx, 11, []string{lead.ID(), "new"}); err != nil {
 		t.Errorf("with a new replica: %v", err)
 	}
-	err := lead.peers.checkReaders(b.ctx, 10, []string{lead.ID(), "new", "old", "away"})
+	err := lead.peers.checkReaders(b.ctx, 11, []string{lead.ID(), "new", "old", "away"})
 	if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "Upgrade: old.") ||
 		!strings.Contains(err.Error(), "upgrade them: away.") {
 		t.Errorf("with an old one and one that is away: %v", err)
 	}
-	if err := lead.peers.checkReaders(b.ctx, 9, []string{lead.ID(), "old", "away"}); err != nil {
+	if err := lead.peers.checkReaders(b.ctx, 10, []string{lead.ID(), "old", "away"}); err != nil {
 		t.Errorf("a version that all supported releases read: %v", err)
 	}
-	err = lead.peers.checkReaders(b.ctx, 3, []string{lead.ID(), "ancient"})
+	err = lead.peers.checkReaders(b.ctx, 10, []string{lead.ID(), "ancient"})
 	if !errors.Is(err, api.ErrInvalid) || !strings.Contains(err.Error(), "coordinator ancient runs a release older") {
 		t.Errorf("with an unsupported release: %v", err)
 	}

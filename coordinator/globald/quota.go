@@ -1,6 +1,7 @@
 package globald
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"sync"
@@ -14,7 +15,7 @@ import (
 // quota keeps a tenant from using up the catalog (package fair). The limits are those of the replicated log, which
 // itself rejects commands only when nothing is left for anybody.
 type quota struct {
-	limit            catalog.Usage // until catalog.RaiseLimits
+	limit            catalog.Usage // 0 stands for those of the catalog
 	namesPerFunction int           // see Config
 
 	mu      sync.Mutex
@@ -23,7 +24,7 @@ type quota struct {
 }
 
 func newQuota() *quota {
-	return &quota{limit: catalog.New().Limits(), pending: map[string]catalog.Usage{}}
+	return &quota{pending: map[string]catalog.Usage{}}
 }
 
 // reserve returns api.ErrOverloaded if a command adds something of which its tenant already has its fair share. The
@@ -40,8 +41,10 @@ func (q *quota) reserve(raft *raftlog.Log, cmd *catalog.Command) (release func()
 	if err := raft.ReadStale(func(c *catalog.Catalog) {
 		tenant, by = c.Growth(cmd)
 		own, all = c.Usage(tenant), c.Usage("")
-		if c.LimitsRaised() {
-			limit = c.Limits()
+		most := c.Limits()
+		limit = catalog.Usage{
+			Names: cmp.Or(limit.Names, most.Names), Versions: cmp.Or(limit.Versions, most.Versions),
+			Bytes: cmp.Or(limit.Bytes, most.Bytes),
 		}
 		if a := c.Account(tenant); a != nil {
 			functions = min(a.Limits.Functions, c.Limits().Names)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/coordinator/catalog"
 )
 
@@ -37,7 +38,7 @@ func TestUpgradeOfTheFirstRelease(t *testing.T) {
 		l, err := Open(cfg, Deps{
 			Log: slog.New(slog.DiscardHandler), Listener: ln, LeaderChanged: func(_ string, mine bool) { leads <- mine },
 			CheckReaders: func(_ context.Context, version int, replicas []string) error {
-				if asked++; version != 2 || fmt.Sprint(replicas) != "[a]" {
+				if asked++; version != wire.OldestLogVersion || fmt.Sprint(replicas) != "[a]" {
 					t.Errorf("asked for version %d of %v", version, replicas)
 				}
 				if old {
@@ -64,10 +65,7 @@ func TestUpgradeOfTheFirstRelease(t *testing.T) {
 	}
 	publish := catalog.Command{Kind: catalog.PublishVersion, Tenant: "acme", Name: "thumb"}
 	if _, err := l.Apply(ctx, publish); err == nil || !strings.Contains(err.Error(), "an old replica") {
-		t.Fatalf("version 2 was written although a replica does not read it: %v", err)
-	}
-	if r, err := l.Apply(ctx, catalog.Command{Kind: catalog.PutTenant, Tenant: "new"}); err != nil || r.Err() != nil {
-		t.Fatal(r, err)
+		t.Fatalf("a newer version was written although a replica does not read it: %v", err)
 	}
 	old = false
 	for range 2 { // only the first entry needs a question
@@ -86,7 +84,7 @@ func TestUpgradeOfTheFirstRelease(t *testing.T) {
 	}
 	l = open()
 	if err := l.Read(ctx, func(c *catalog.Catalog) {
-		if f := c.Function("acme", "thumb"); len(f.Published) != 1 || c.Version() != 2 {
+		if f := c.Function("acme", "thumb"); len(f.Published) != 1 || c.Version() != wire.OldestLogVersion {
 			t.Errorf("after a restart: %+v of version %d", f, c.Version())
 		}
 	}); err != nil {

@@ -78,7 +78,7 @@ func TestInvalidSettingsNameTheirCause(t *testing.T) {
 		{mqtt + "user: u, password_file: missing", "password_file: open missing"},
 		{mqtt + "user: u, password_file: " + write(t, "\n"), "is empty"},
 		{mqtt + "user: u, password_file: " + write(t, "u\nhunter2\n"), "several lines"},
-		{mqtt + "user: u, password_file: " + write(t, "\xff\xfeh\x00"), "not UTF-8"},
+		{mqtt + "user: u, password_file: " + write(t, "h\xfcnter2"), "not UTF-8"},
 		{mqtt + "pasword: hunter2", "invalid keys: pasword"},
 		{mqtt + "mechanism: plain", "only Kafka"},
 		{mqtt + "credentials_file: f", "only NATS"},

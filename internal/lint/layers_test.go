@@ -72,6 +72,8 @@ var beside = [][3]string{
 	{"daemons/cmdline", "api", "it prints the detail of errors"},
 	{"setting", "api", "it describes the fields of api.Function"},
 	{"setting", "base/*", "settings have durations, and the table has invariants"},
+	{"artifact/*", "base/bom", "they read users' files"},
+	{"base/keyring", "base/bom", "editors add a byte order mark to key files"},
 	{"base/ops", "api", "it logs the detail of errors"},
 	{"base/conf", "base/duration", "settings have durations"},
 	{"base/nearest", "base/tasks", "it checks connections at an interval"},

@@ -25,9 +25,6 @@ func TestHorizonCoversAcknowledgedCalls(t *testing.T) {
 	const earlier, later = "01kdvdna00aaaaaaaaaaaaaaaa", "01kdvdna01aaaaaaaaaaaaaaaa"
 	b := newBed(t, nil)
 	horizon := func() callid.Horizon { return callid.Horizon(b.n.Heartbeat(b.now).Horizon) }
-	if horizon() != 0 {
-		t.Error("a leader of 0.8.0 gets a horizon")
-	}
 	b.step(Event{Kind: EvHello, Epoch: api.Epoch{Generation: 1, Revision: 5}})
 	b.run(earlier, "f")
 	b.finish(earlier, b.up("f"))

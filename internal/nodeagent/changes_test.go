@@ -48,6 +48,6 @@ func TestHeartbeatsCarryChanges(t *testing.T) {
 	want("idle again", true, "")
 
 	b.step(Event{Kind: EvHello, Epoch: api.Epoch{Generation: epoch.Generation + 1}})
-	want("for a leader of 0.7.0", false, "t/f@1")
-	want("also later", false, "t/f@1")
+	want("for a new leader", false, "t/f@1")
+	want("later", true, "")
 }

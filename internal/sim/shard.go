@@ -422,6 +422,12 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 		s.toNode(nodeOf(a.Node), evCancel, &wire.Cancel{ID: a.ID, Left: a.Left})
 	case zonesched.ActAck:
 		s.toNode(nodeOf(a.Node), evAck, a.ID)
+	case zonesched.ActAskObjects:
+		listed := &zonesched.Event{Kind: zonesched.EvObjects, ID: a.Node}
+		if n := &s.fleet.nodes[nodeOf(a.Node)]; n.up {
+			listed.Objects = new(n.core.Objects())
+		}
+		s.call(s.now, func() { s.step(listed) })
 	case zonesched.ActAskSandboxes:
 		s.toNode(nodeOf(a.Node), evRelist, a.Epoch)
 	case zonesched.ActHello:

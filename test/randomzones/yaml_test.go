@@ -144,7 +144,7 @@ func (z *zone) writeNodes(w io.Writer, c *class) {
 	}
 	if c.hasGPU {
 		fmt.Fprintf(w, "      - {count: %g, class: %s, cores: %g, slots: 1, memory_mb: 16384, by_use: true,\n"+
-			"         accelerator: gpu, limit_accelerator: true}\n", c.count, c.name, c.cores)
+			"         accelerator: gpu}\n", c.count, c.name, c.cores)
 		return
 	}
 	hidden := "link_mbps"

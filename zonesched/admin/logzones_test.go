@@ -42,11 +42,9 @@ func (b logCluster) Request(ctx context.Context, subject string, data []byte) ([
 	err := wire.Decode(data, &q)
 	switch zone := strings.Split(subject, ".")[2]; {
 	case subject == wire.SubjectStatus:
-		reply = json.RawMessage(`{"Zones": [{"Name": "edge"}, {"Name": "core"}, {"Name": "old"}, {"Name": "silent"}]}`)
+		reply = json.RawMessage(`{"Zones": [{"Name": "edge"}, {"Name": "core"}, {"Name": "silent"}]}`)
 	case q.Kind == "printers":
-		reply = []string{"new", "old", "silent"}
-	case zone == "old":
-		err = fmt.Errorf("%w: unknown query %q", api.ErrInvalid, q.Kind)
+		reply = []string{"new", "silent"}
 	default:
 		var f wire.LogFilter
 		if err = json.Unmarshal([]byte(q.Arg), &f); err == nil {
@@ -60,17 +58,12 @@ func (b logCluster) Request(ctx context.Context, subject string, data []byte) ([
 func nodeReply(node string, data []byte) ([]byte, error) {
 	var pull wire.LogsPull
 	err := wire.Decode(data, &pull)
-	var logs wire.Logs
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case node == "new":
-		logs = wire.Logs{Filtered: true, Lines: []wire.LogLine{
-			{Function: "f", Node: node, UnixMs: 20}, {Function: "f", Node: node, UnixMs: 30},
-		}}
-	default:
-		logs.Lines = []wire.LogLine{{Node: node, UnixMs: 10}, {Node: node, UnixMs: 20}}
 	}
+	logs := wire.Logs{Lines: []wire.LogLine{
+		{Function: "f", Node: node, UnixMs: 20}, {Function: "f", Node: node, UnixMs: 30},
+	}}
 	return wire.Encode(&logs)
 }
 
@@ -86,7 +79,7 @@ func TestLogsOfAllZones(t *testing.T) {
 		if err != nil || !slices.Equal(got, want) || page.Truncated {
 			t.Errorf("got %q, want %q; truncated: %t, %v", got, want, page.Truncated, err)
 		}
-		if !slices.Equal(page.Missing, []string{"core/old", "core/silent", "edge/old", "edge/silent", "old", "silent"}) {
+		if !slices.Equal(page.Missing, []string{"core/silent", "edge/silent", "silent"}) {
 			t.Errorf("missing %q", page.Missing)
 		}
 

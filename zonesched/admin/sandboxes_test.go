@@ -46,7 +46,7 @@ func TestSandboxesOfAllZones(t *testing.T) {
 		got := b.client("edge").Sandboxes(t.Context(), "t/f")
 		want := []wire.Sandbox{{Zone: "core", Node: "n1", AgeMs: 7}, {Zone: "edge", Node: "n1", AgeMs: 7}}
 		if !slices.Equal(got.List, want) || got.Truncated ||
-			!slices.Equal(got.Missing, []string{"core/silent", "edge/silent", "old", "silent"}) {
+			!slices.Equal(got.Missing, []string{"core/silent", "edge/silent", "silent"}) {
 			t.Errorf("got %+v", got)
 		}
 		for i := range sandboxNodes {

@@ -13,7 +13,9 @@ func TestOldNodeGetsNoCalls(t *testing.T) {
 		b := newBed(t)
 		s := b.scheduler("a", nil)
 		b.worker("new", 2, s)
-		b.send(b.bus, wire.SubjectHeartbeat("z"), &wire.Heartbeat{Zone: "z", Node: "old", Boot: 1, Slots: 2, MemMB: 100})
+		b.send(b.bus, wire.SubjectHeartbeat("z"), &wire.Heartbeat{
+			Zone: "z", Node: "old", Boot: 1, Slots: 2, MemMB: 100, HealthCheck: &wire.HealthCheck{Version: "0.10.0"},
+		})
 		synctest.Wait()
 		old, err := s.Admin.Node(b.ctx, "z", "old")
 		b.must(err)

@@ -44,7 +44,7 @@ func TestKeyFile(t *testing.T) {
 	if got, err := Parse([]byte("\ufeff# one key\r\n" + inBase64 + "\r\n" + inHex)); len(got) != 1 {
 		t.Errorf("got %v, %v", got, err)
 	}
-	for text, want := range map[string]string{"": "no key", "#\nhunter2": "line 2", "\xff\xfeA\x00": "UTF-16"} {
+	for text, want := range map[string]string{"": "no key", "#\nhunter2": "line 2", "\xff\xfeA\x00": "line 1"} {
 		_, err := Parse([]byte(text))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q: %v, want %q", text, err, want)

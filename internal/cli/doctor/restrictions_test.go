@@ -43,11 +43,6 @@ func TestRestrictionFindings(t *testing.T) {
 		{"chosen ranges, no gVisor", func(_ *report.Report, n *report.Node) {
 			n.Restrictions.ClosedRanges, n.GVisor = []string{"10.1.0.0/16", "100.0.0.0/8", "128.0.0.0/1"}, false
 		}, []string{"reach addresses in 10.0.0.0/8\n", "apt install runsc"}, 0},
-		{"older scheduler", func(r *report.Report, _ *report.Node) {
-			if r.Scheduler == r.Leader {
-				r.Restrictions, r.Nodes = nil, healthy()[0].Report.Nodes
-			}
-		}, []string{"scheduler edge/b: does not know the restrictions"}, 1},
 		{"stored versions", func(r *report.Report, _ *report.Node) {
 			r.AddRestrictions(wasm, noWasm)
 		}, []string{"function t/w:2: is not allowed on any node"}, 1},

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"golang.org/x/text/encoding/unicode"
 )
 
 // Editors and spreadsheets save the same settings in different ways.
@@ -19,15 +21,19 @@ func TestEnvironmentFiles(t *testing.T) {
 		}
 		return Variables("--env", nil, []string{file}, nil)
 	}
+	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, same := range []string{
-		text, "\ufeff" + text, strings.ReplaceAll(text, "\n", "\r\n"), strings.ReplaceAll(text, "\n", "\r"),
+		utf16, text, "\ufeff" + text, strings.ReplaceAll(text, "\n", "\r\n"), strings.ReplaceAll(text, "\n", "\r"),
 	} {
 		if env, err := read(same); err != nil || !maps.Equal(env, want) {
 			t.Errorf("%q: %q, %v", same, env, err)
 		}
 	}
 	for bad, why := range map[string]string{
-		"CITY=Z\xfcrich\n": "not valid UTF-8", "\xff\xfeA\x00=\x00": "not valid UTF-8", "A\x00=\x00": "not valid UTF-8",
+		"CITY=Z\xfcrich\n": "not UTF-8", "A\x00=\x00": "not UTF-8",
 		"A=1\r\n\r\nsecret\r\n": "line 3: want", "A='1\n2'\n=secret": "line 3: want",
 		"A=1\nB=\"secret\nC=2\n": "line 2: the value has no closing quote",
 		"A=\"secret\nB=\"2\"\n":  "line 1: the value has no closing quote",

@@ -67,7 +67,7 @@ func TestResolve(t *testing.T) {
 		{Target{Arch: "amd64", Version: "3.11"}, mixed, "python3 3.11 on amd64, mixed true"},
 		{Target{Version: "3.9"}, same, "the nodes have python3 3.12"},
 		{Target{Version: "3.12.1"}, same, "want a version such as 3.12"},
-		{Target{}, old, "0.4.0 or older do not report their version of python3"},
+		{Target{}, old, "no suitable node reports its version of python3"},
 		{Target{Version: "3.9"}, old, "python3 3.9 on amd64, mixed true"},
 		{Target{}, nil, "set it with --arch\nno suitable node reports its version"},
 		{Target{Arch: "arm64", Version: "3.9"}, nil, "python3 3.9 on arm64, mixed false"},

@@ -91,17 +91,15 @@ func TestPlansOfSources(t *testing.T) {
 
 func TestSourcesNeedTheirCluster(t *testing.T) {
 	const keys = "broker: plant; topic: t; function: f"
-	old, full, bare := withSource(nil), withSource(nil), withSource(nil)
-	old.Sources, bare.Brokers = nil, nil
+	full, bare := withSource(nil), withSource(nil)
+	bare.Brokers = nil
 	pinned := withSource(nil)
 	pinned.Functions["f"] = client.Function{Sites: []string{"core"}}
 	for i := range manage.MaxSources - 1 {
 		full.Sources[fmt.Sprint(i)] = api.EventSource{}
 	}
-	for want, s := range map[string]*State{"upgrade the cluster": old, "a tenant can have at most": full} {
-		if got := planOf(s, "s", keys); !strings.Contains(got, want) {
-			t.Errorf("got %s\nwant %s", got, want)
-		}
+	if got := planOf(full, "s", keys); !strings.Contains(got, "a tenant can have at most") {
+		t.Errorf("above the limit: %s", got)
 	}
 	if got := planOf(pinned, "old", keys); !strings.Contains(got, "old: zone: f runs only in core, not in edge") {
 		t.Errorf("its function cannot run in its zone: %s", got)
@@ -120,7 +118,6 @@ func TestRollbackOfSources(t *testing.T) {
 		"source old: no reachable zone has a broker plant":           func(s *State) { clear(s.Sources); s.Brokers = nil },
 		"source old: the secret LOGIN was deleted":                   func(s *State) { s.Secrets = nil },
 		"source old: it calls f, which no longer exists":             func(s *State) { clear(s.Functions) },
-		"source old: the gateway does not support sources":           func(s *State) { s.Sources = nil },
 		"source old: a source's broker cannot change": func(s *State) {
 			s.Sources["old"] = api.EventSource{Broker: "other", App: "a"}
 		},

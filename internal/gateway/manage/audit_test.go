@@ -19,8 +19,6 @@ func TestTenantsReadOnlyTheirAuditRecords(t *testing.T) {
 	for _, bad := range []string{"tenant=a/b", "before=9", "since_ms=-1", "limit=501"} {
 		d.want(d.do("GET", "/v1/audit?"+bad, opToken, ""), 400, "want")
 	}
-	// The fixture replies like a leader of 0.5.0.
-	d.want(d.do("GET", "/v1/audit", opToken, ""), 200, `{"records":[],"off":"changes are not recorded`)
 }
 
 // An action succeeds although the coordinators do not take its record.

@@ -28,6 +28,7 @@ type process struct {
 	split        time.Time // when it was last in another part
 	routeReturns time.Time // when the last of its broken routes works again
 	returnedAt   time.Time // when it has last started, or was back from a pause or a cut that it can notice
+	repliedAt    time.Time // when a leader has last replied to its ping, perhaps one that is cut off with it
 	// silenced: its server of the bus is silent, and it has not noticed yet. stalled has what it has sent meanwhile.
 	silenced bool
 	stalled  []func()
@@ -195,7 +196,7 @@ func (p *process) connect(partition int) {
 	if partition < 0 {
 		p.disconnects++
 	}
-	if partition == 0 && p.now.Sub(p.moved) > noticedCut {
+	if partition == 0 && p.now.Sub(p.moved) > noticedCut && p.now.Sub(p.repliedAt) > noticedCut {
 		p.returnedAt = p.now
 	}
 	p.partition, p.moved = partition, p.now

@@ -39,8 +39,7 @@ type memory struct {
 	core        *zonesched.Zone
 	elector     *elector
 	watcher     *takeover.Machine
-	watched     int       // number of the watcher's last ActWake
-	repliedAt   time.Time // when a leader has last replied to a ping
+	watched     int // number of the watcher's last ActWake
 	missedPings int
 	views       map[*zone]*delivery.LeaderView // who leads, as far as it knows
 	serves      bool                           // it listens to what is for the leader

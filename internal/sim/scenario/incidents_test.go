@@ -108,7 +108,7 @@ duration: 100s
 functions:
   - {name: f, run: 1ms, start: 1ms, %s,
      routes: [{name: page, share: 1000}, {name: export, run: 1s, burst: 4, burst_every: 20s}]}
-zones: [{name: z, nodes: [{count: 1, slots: 1, cores: 1, by_use: true, accelerator: gpu, limit_accelerator: true}]}]
+zones: [{name: z, nodes: [{count: 1, slots: 1, cores: 1, by_use: true, accelerator: gpu}]}]
 `
 	for function, want := range map[string]time.Duration{
 		"concurrency: 4":                        4 * time.Second,

@@ -130,7 +130,7 @@ func TestFallbackActs(t *testing.T) {
 		t.Error("in mode off, another fallback decides the same")
 	}
 	for to, want := range map[string]string{"fallback: metronome": "fallback", "when_late: maybe": "when_late \"maybe\"",
-		"hedge_budget: 2": "hedge_budget 2", "scout: 2": "scout 2"} {
+		"hedge_budget: 2": "hedge_budget 2"} {
 		if _, err := Read(strings.NewReader(changed(t, text, "mode: off", to))); err == nil ||
 			!strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want one with %q", to, err, want)

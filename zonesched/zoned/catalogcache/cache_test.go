@@ -83,14 +83,14 @@ func TestFileOfAnotherVersion(t *testing.T) {
 	c.change([]api.Function{function("f")}, nil, nil)
 	save(c)
 	written, err := os.ReadFile(c.file.path)
-	if err != nil || !bytes.HasPrefix(written, []byte(`{"version":4`)) {
-		t.Fatalf("%s, %v: want version 4", written, err)
+	if err != nil || !bytes.HasPrefix(written, []byte(`{"version":10`)) {
+		t.Fatalf("%s, %v: want version 10", written, err)
 	}
 	for with, known := range map[string]int{
 		`"version":1`: 1, `"version":1,"more":true`: 1, `"version":2`: 1, `"version":0`: 0,
 		fmt.Sprintf(`"version":%d`, fileVersion+1): 0,
 	} {
-		changed := bytes.Replace(written, []byte(`"version":4`), []byte(with), 1)
+		changed := bytes.Replace(written, []byte(`"version":10`), []byte(with), 1)
 		if err := os.WriteFile(c.file.path, changed, 0o600); err != nil {
 			t.Fatal(err)
 		}

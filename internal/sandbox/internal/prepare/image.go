@@ -6,7 +6,6 @@ import (
 	"path"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"github.com/rubato-faas/rubato/internal/sandbox/internal/rootfs"
@@ -87,12 +86,11 @@ func (s *Spec) mountImage() error {
 	if err := os.Chdir(s.ImageDir); err != nil {
 		return err
 	}
-	var lower strings.Builder
-	lower.WriteString(s.Image[0])
+	lower := []byte(s.Image[0]) // package strings would delay the launcher's start
 	for _, layer := range s.Image[1:] {
-		lower.WriteString(":" + layer)
+		lower = append(lower, ":"+layer...)
 	}
-	return failed("mount", "overlay", overlay(s.Root, lower.String(), s.Root, s.User))
+	return failed("mount", "overlay", overlay(s.Root, string(lower), s.Root, s.User))
 }
 
 // overlay mounts the directories in lower at target. Changes go below the directory changes, and are never synced.
