@@ -26,6 +26,9 @@ type Controls struct {
 	// ForwardFirstCalls extends EagerForwarding to a route's very first call at a site, if the route has worked in the
 	// faster zone for other sites. Stored functions can lack it, since their first call always stays.
 	ForwardFirstCalls bool `msgpack:"ffc,omitempty" json:"forward_first_calls,omitempty"`
+	// Anywhere says that the function needs nothing at its caller's site. So a call that would wait for a cold start
+	// there may run at the hub, even the very first one.
+	Anywhere bool `msgpack:"aw,omitempty" json:"anywhere,omitempty"`
 }
 
 // AsyncPolicy sets the retries and destinations of asynchronous calls.
