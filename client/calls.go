@@ -168,6 +168,9 @@ type Function struct {
 	// WithMaxRunning is only for Deploy: it sets the concurrency limit in the same change, so that the version never runs
 	// without it.
 	WithMaxRunning *int `json:"-"`
+	// Decided is only for Deploy: it says whether the owner has chosen a value for Controls.Anywhere. With false, a new
+	// function without Sites is rejected if its tenant has an edge site. With nil, that is only a warning.
+	Decided *bool `json:"-"`
 	// WithRollout is only for Deploy: the version then reaches only the first wave. See Client.StepRollout.
 	WithRollout *api.RolloutPlan `json:"-"`
 	// IfVersion is only for Deploy: it fails with api.ErrPrecondition unless this is the function's newest version. 0
@@ -253,6 +256,9 @@ func (c *Client) deploy(
 	body.URL, body.AliasURLs, body.Controls = "", nil, api.Controls{}
 	if f.WithMaxRunning != nil {
 		query.Set("max_running", strconv.Itoa(*f.WithMaxRunning))
+	}
+	if f.Decided != nil {
+		query.Set("decided", strconv.FormatBool(*f.Decided))
 	}
 	path := strings.TrimSuffix(functionPath(f.Name, "?"+query.Encode()), "?")
 	in := struct {

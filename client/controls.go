@@ -35,7 +35,7 @@ func (c *Client) SetEagerForwarding(ctx context.Context, name string, eager bool
 	return c.SetMark(ctx, name, "eager-forwarding", eager)
 }
 
-// SetMark turns on or off one of the api.Controls that new functions get. mark is the name of its flag, such as
+// SetMark turns on or off one of the Boolean api.Controls. mark is the name of its flag, such as "anywhere" or
 // "finish-abandoned".
 func (c *Client) SetMark(ctx context.Context, name, mark string, on bool) error {
 	r := request{method: http.MethodDelete, path: functionPath(name, "/"+url.PathEscape(mark)), idempotent: true}

@@ -33,6 +33,11 @@ func (c *Client) SetSite(ctx context.Context, name string, s api.Site) (out api.
 	return out, err
 }
 
+// EdgeZones returns the zones at edge sites that may run the tenant's functions.
+func (c *Client) EdgeZones(ctx context.Context) ([]string, error) {
+	return get[[]string](ctx, c, "/v1/edge-zones")
+}
+
 func certificatesPath(zone, machine string) string {
 	return "/v1/machines/" + url.PathEscape(machine) + "/certificates?zone=" + url.QueryEscape(zone)
 }

@@ -69,7 +69,7 @@ var flagGroups = map[string][]flagGroup{"rubato deploy": {
 		"interpreter-version"},
 	{"Function URL", "route event-format event-header cors-origin cors-credentials caller-header path-prefix"},
 	{"Access and isolation", "calls s3 network isolation"},
-	{"Scheduling", "min-warm max-running deadline share only-zone tag accelerator affinity-from idempotent " +
+	{"Scheduling", "min-warm max-running deadline share only-zone anywhere tag accelerator affinity-from idempotent " +
 		"price-weight miss-weight no-delay no-prewarm no-replace no-sketch eager-forwarding forward-first-calls " +
 		"finish-abandoned"},
 	{"Asynchronous calls", "retries retry-delay max-age on-success on-failure"},

@@ -231,6 +231,7 @@ names with --host and --domain. The machines keep the key for secrets only with 
 			if err := o.next(cmd.OutOrStdout(), c, nil); err != nil {
 				return err
 			}
+			o.noteUndecided(cmd, c)
 			return o.useSite(cmd, c)
 		},
 	}
@@ -420,6 +421,9 @@ func (o *initOptions) add(cmd *cobra.Command, a []string) error {
 	}
 	if len(keyed) > 0 {
 		fmt.Fprint(cmd.OutOrStdout(), keyOwner)
+	}
+	if isNewSite && !c.Plan.IsJoined(o.site) {
+		o.noteUndecided(cmd, c)
 	}
 	if o.site != "" {
 		return o.useSite(cmd, c)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -76,13 +77,84 @@ func (o *initOptions) register(cmd *cobra.Command, hub *globals, site api.Site) 
 	if err != nil {
 		return err
 	}
+	added := slices.DeleteFunc(slices.Clone(site.Tenants), func(name string) bool { return slices.Contains(before, name) })
+	undecided := listUndecided(cmd, hub, added)
 	return hub.withClient(cmd, func(ctx context.Context, c *client.Client) error {
 		stored, err := c.SetSite(ctx, o.site, site)
 		if err == nil {
-			fmt.Fprintf(cmd.OutOrStdout(), "Tenants of site %s: %s\n", o.site, strings.Join(stored.Tenants, ", "))
+			fmt.Fprintf(cmd.OutOrStdout(), "Tenants of site %s: %s\n%s", o.site, strings.Join(stored.Tenants, ", "), undecided)
 		}
 		return err
 	})
+}
+
+// undecidedTimeout limits the wait for the hub, without which an unconfined site can be added too.
+const undecidedTimeout = 5 * time.Second
+
+const undecidedAdvice = "Their calls at the site may run at the hub. Deploy each with --only-zone if it needs a " +
+	"device or data there,\nand otherwise with --anywhere.\n"
+
+// listUndecided describes the functions with neither a pin nor --anywhere, of those tenants that have no site yet.
+func listUndecided(cmd *cobra.Command, hub *globals, tenants []string) (text string) {
+	for _, tenant := range tenants {
+		names, err := undecidedOf(cmd.Context(), hub, tenant)
+		if err != nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "warning: cannot list the undecided functions of tenant %s: %v\n", tenant, err)
+			break
+		}
+		if len(names) > 0 {
+			text += fmt.Sprintf("Functions of %s with neither --only-zone nor --anywhere: %s\n", tenant,
+				strings.Join(names, ", "))
+		}
+	}
+	if text == "" {
+		return ""
+	}
+	return text + undecidedAdvice
+}
+
+func undecidedOf(ctx context.Context, hub *globals, tenant string) (names []string, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, undecidedTimeout)
+	defer cancel()
+	c, err := hub.client()
+	if err != nil {
+		return nil, err
+	}
+	client.ActingAs(tenant)(c)
+	if zones, err := c.EdgeZones(ctx); err != nil || len(zones) > 0 {
+		return nil, err
+	}
+	functions, err := c.Functions(ctx)
+	for _, f := range functions {
+		if len(f.Sites) == 0 && !f.Controls.Anywhere && f.Runtime != api.RuntimeModel {
+			names = append(names, f.Name)
+		}
+	}
+	return names, err
+}
+
+// noteUndecided is listUndecided for a new unconfined site, which counts for all tenants. Such a site is not stored at
+// the hub, so the hub is only asked if RUBATO_SERVER names it.
+func (o *initOptions) noteUndecided(cmd *cobra.Command, cluster *setup.Cluster) {
+	text := "Check the functions that have neither --only-zone nor --anywhere.\n" + undecidedAdvice
+	if o.getenv("RUBATO_SERVER") != "" {
+		hub := hubOf(cluster, o.getenv)
+		hub.timeout = undecidedTimeout
+		var names []string
+		err := hub.withClient(cmd, func(ctx context.Context, c *client.Client) error {
+			list, err := lookAtTenants(ctx, c, 0)
+			for _, t := range list.Tenants {
+				if t.Functions > 0 {
+					names = append(names, t.Tenant)
+				}
+			}
+			return err
+		})
+		if err == nil {
+			text = listUndecided(cmd, hub, names)
+		}
+	}
+	fmt.Fprint(cmd.OutOrStdout(), text)
 }
 
 // packSites writes the files of the joined sites that have any of these machines, and says what to do with them.

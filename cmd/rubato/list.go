@@ -143,7 +143,11 @@ func (g *globals) showFunction(
 	printURLs(cmd.OutOrStdout(), &fns[i])
 	lines := setting.Describe(manifest.Stored(&fns[i]))
 	for _, mark := range setting.Marks {
-		if !mark.IsOn(&fns[i].Controls) && fns[i].Runtime != api.RuntimeModel {
+		switch isOn, isDefault := mark.IsOn(&fns[i].Controls), mark != setting.Anywhere; {
+		case isOn == isDefault, fns[i].Runtime == api.RuntimeModel:
+		case isOn:
+			lines = append(lines, mark.Label+": yes")
+		default:
 			lines = append(lines, mark.Label+": off")
 		}
 	}

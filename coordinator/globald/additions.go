@@ -15,7 +15,7 @@ func (s *catalogService) upgradeSecret() {
 	}
 }
 
-// addMarks gives a function that cmd creates the marks.
+// addMarks gives a function that cmd creates the marks that are on by default.
 func (s *catalogService) addMarks(cmd *catalog.Command) {
 	f := cmd.Function
 	isNew := false
@@ -24,6 +24,8 @@ func (s *catalogService) addMarks(cmd *catalog.Command) {
 		return
 	}
 	for _, mark := range setting.Marks {
-		cmd.AddMark(mark.Key)
+		if mark != setting.Anywhere {
+			cmd.AddMark(mark.Key)
+		}
 	}
 }

@@ -804,6 +804,12 @@ paths:
           in: query
           description: With `check`, fail only if the version starts in no zone. For rollbacks.
           schema: {type: boolean, default: false}
+        - name: decided
+          in: query
+          description: >-
+            Whether the owner has chosen a value for the control `anywhere`. With `false`, a new function without
+            `sites` is rejected if the tenant has an edge site. Without the parameter, it gets a warning.
+          schema: {type: boolean}
         - name: discard
           in: query
           description: With `check`, its sandboxes close once they have started, so the first call starts cold.
@@ -1083,6 +1089,42 @@ paths:
         '204': {description: The change is stored.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/functions/{name}/anywhere:
+    parameters:
+      - $ref: '#/components/parameters/Name'
+      - $ref: '#/components/parameters/ChangeKey'
+    put:
+      operationId: putAnywhere
+      tags: [Functions]
+      summary: Let a site's calls run at the hub instead of waiting for a cold start
+      description: New functions lack this setting. A call in flight can fail when the link does.
+      responses:
+        '204': {description: The change is stored.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteAnywhere
+      tags: [Functions]
+      summary: Let a site's calls wait for their cold starts
+      responses:
+        '204': {description: The change is stored.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NoFunction'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/edge-zones:
+    get:
+      operationId: listEdgeZones
+      tags: [Functions]
+      summary: List the zones at edge sites that may run the tenant's functions
+      responses:
+        '200':
+          description: Their names, without revoked and forgotten zones.
+          content: {application/json: {schema: {type: array, items: {type: string}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/functions/{name}/finish-abandoned:
@@ -3316,6 +3358,7 @@ components:
         async: {$ref: '#/components/schemas/AsyncPolicy'}
         private: {type: boolean, description: All versions require a token.}
         restarts: {type: integer, format: int64, description: How often the function was restarted.}
+        anywhere: {type: boolean, description: A site's call may run at the hub instead of waiting for a cold start.}
         finish_abandoned: {type: boolean, description: A handler's call may continue after its caller gives up.}
         forward_first_calls: {type: boolean, description: A site's first call may go to a zone where it has worked.}
         eager_forwarding: {type: boolean, description: Edge zones forward calls for speed from the second call on.}
@@ -4361,7 +4404,7 @@ components:
         back: {type: boolean, description: The other zone rejected the call.}
         reason:
           type: string
-          enum: [faster, cold, proven, probe, link_probe, home, move, pinned, home_zone]
+          enum: [faster, cold, miss, warming, proven, probe, link_probe, home, move, pinned, home_zone]
           description: Absent if the call would have waited here, or no node could run it.
         speedup: {type: number, description: How many times faster that zone runs the function.}
         price_ms: {type: number, description: Additional cost there from `price_weight`.}

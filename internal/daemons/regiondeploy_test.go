@@ -37,8 +37,8 @@ func TestNewCodeIsCheckedWhereItWasNotUploaded(t *testing.T) {
 	ctx, sites := t.Context(), upRegions(t, "eu", "shop")
 	eu := sites[0]
 	linkPoller.NoError(t, "the coordinator knows the site", func() error {
-		found, err := eu.cluster.Zones[0].Daemon.Admin.EdgeSitesRun(ctx, "default")
-		if !found {
+		found, err := eu.cluster.Zones[0].Daemon.Admin.EdgeZones(ctx, "default")
+		if len(found) == 0 {
 			return errors.Join(err, errors.New("not yet"))
 		}
 		return nil

@@ -355,6 +355,9 @@ func (c *cluster) deploy() error {
 
 // deployLedger runs a deploy command that lacks the code and the common settings.
 func (c *cluster) deployLedger(args ...string) error {
+	if c.edge > 0 {
+		args = append(args, "--anywhere=false")
+	}
 	cmd := exec.Command(c.rubato, append(args, c.function, "--memory", "64", "--env", "LEDGER="+c.ledger(),
 		"--isolation", "process")...) // the function writes to a file of the test
 	cmd.Env = c.clientEnv()

@@ -53,7 +53,7 @@ type stream struct {
 func startStream(t *testing.T, c *cluster, b *messageBroker) *stream {
 	s := &stream{t: t, c: c, broker: b, published: map[message]time.Time{}}
 	c.command(t, nil, "deploy", "batches", c.function, "--memory", "64", "--isolation", "process",
-		"--env", "LEDGER="+s.ledger(), "--env", "BATCHES=1")
+		"--env", "LEDGER="+s.ledger(), "--env", "BATCHES=1", "--anywhere=false")
 	c.command(t, nil, "source", "add", "keys", "--broker", "plant", "--topic", b.topic, "--function", "batches",
 		"--zone", c.zones[0].name)
 	s.stop = tasks.Background(t.Context(), func(ctx context.Context) { tasks.Every(ctx, publishInterval, s.publish) })

@@ -62,7 +62,7 @@ func TestFullSiteForwards(t *testing.T) {
 	t.Parallel()
 	hub, site := siteUp(t)
 	here := connect(t, "default", site)
-	rubato(t, hub, "deploy", "guest", guest(t), "--memory", "64")
+	rubato(t, hub, "deploy", "guest", guest(t), "--memory", "64", "--anywhere=false")
 	input := filepath.Join(t.TempDir(), "input")
 	if err := os.WriteFile(input, bytes.Repeat([]byte("z"), 300_000), 0o600); err != nil {
 		t.Fatal(err)

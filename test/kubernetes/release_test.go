@@ -229,7 +229,7 @@ pools:
 		"\nkubectl -n rubato rollout status statefulset/rubato-server")
 	r.Must(kubetest.Guide(t, "--site shop"))
 	r.awaitNodes("shop", 2)
-	r.must("deploy hello testdata/hello/")
+	r.must("deploy hello testdata/hello/ --anywhere")
 	poller.NoError(t, "a call at the site", func() error {
 		out, err := r.rubato("invoke hello {} -v --server https://rubato-shop.rubato.svc:7070 2>&1")
 		if !strings.Contains(out, "rubato-shop-node-default-") {

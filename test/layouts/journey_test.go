@@ -28,9 +28,9 @@ const (
 
 // prepare creates what all rounds use, and shows each view of all zones.
 var prepare = []step{
-	{acts, "deploy steady good", ""},
-	{acts, "deploy failing failing", ""},
-	{acts, "deploy slow slow", ""},
+	{acts, "deploy steady good --anywhere=false", ""},
+	{acts, "deploy failing failing --anywhere=false", ""},
+	{acts, "deploy slow slow --anywhere=false", ""},
 	{acts, "async failing --retries 0", ""},
 	{acts, "limit steady 50", ""},
 	{acts, "schedule add at-shop @daily --function steady --zone shop", ""},
@@ -56,6 +56,7 @@ var prepare = []step{
 	{acts, "GET /v1/functions/steady/hour", ""},
 	{acts, "versions steady --zones", "shop"},
 	{acts, "GET /v1/platforms", "shop"},
+	{acts, "GET /v1/edge-zones", "shop"},
 	{acts, "GET /v1/activity", "shop"},
 	{acts, "GET /v1/activity/calls", "shop"},
 	{acts, "GET /v1/machines", "shop"},
@@ -65,7 +66,7 @@ var prepare = []step{
 
 // changes run through a region and through the hub. The table repeats them at the joined site.
 var changes = []step{
-	{acts, "deploy f$AT good", ""},
+	{acts, "deploy f$AT good --anywhere=false", ""},
 	{others, "invoke f$AT", "good"},
 	{acts, "deploy f$AT bad", ""},
 	{others, "invoke f$AT", "bad"},
@@ -91,6 +92,9 @@ var changes = []step{
 	{acts, "restart f$AT", ""},
 	{acts, "async f$AT --retries 1", ""},
 	{acts, "DELETE /v1/functions/f$AT/async", ""},
+	{acts, "PUT /v1/functions/f$AT/anywhere", ""},
+	{others, "functions f$AT", "Runs anywhere"},
+	{acts, "DELETE /v1/functions/f$AT/anywhere", ""},
 	{acts, "DELETE /v1/functions/f$AT/eager-forwarding", ""},
 	{acts, "PUT /v1/functions/f$AT/eager-forwarding", ""},
 	{acts, "DELETE /v1/functions/f$AT/finish-abandoned", ""},
@@ -249,7 +253,7 @@ func (j *journey) writeProjects() {
 		"slow": "time.sleep(20)", "secreteu": "return os.environ['WORD']", "secrethub": "return os.getenv('WORD')",
 	} {
 		j.write(dir+"/handler.py", "import os, time\ndef handler(event, context):\n    "+body+"\n")
-		j.write(dir+".yaml", "app: store\nfunctions:\n  till: {path: "+dir+"}\n")
+		j.write(dir+".yaml", "app: store\nfunctions:\n  till: {path: "+dir+", anywhere: false}\n")
 	}
 	j.write("word.txt", "sesame")
 	j.write("big.json", `"paper`+strings.Repeat(" ", 600<<10)+`end"`)

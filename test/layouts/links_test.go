@@ -163,7 +163,7 @@ func newLinkedShop(t *testing.T, slots int) *linkedShop {
 }
 
 func (s *linkedShop) deploy(function, flags string) {
-	s.machines["hub"].do(fmt.Sprintf("deploy %s code/handler.py %s", function, flags))
+	s.machines["hub"].do(fmt.Sprintf("deploy %s code/handler.py --anywhere=false %s", function, flags))
 	s.see("POST /v1/functions/"+function+`/invoke {"key": "", "await": ""}`, "")
 }
 

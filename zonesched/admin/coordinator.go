@@ -36,6 +36,7 @@ type status struct {
 		Stale      bool
 		Digest     api.Digest
 	}
+	Unlinked []struct{ Name string }
 	Replicas []struct {
 		Name        string
 		HealthCheck *wire.HealthCheck `json:"checkup"`
@@ -71,10 +72,28 @@ func (c *Client) IsJoined(zone string) bool {
 	return c.deps.Resources != nil && slices.ContainsFunc(c.deps.Resources(api.KindSite, ""), hasZone)
 }
 
-// EdgeSitesRun reports whether the coordinator knows a zone at an edge site that may run functions of a tenant.
-func (c *Client) EdgeSitesRun(ctx context.Context, tenant string) (bool, error) {
-	zones, err := c.zonesWhere(ctx, func(_ string, p places.Place) bool { return !p.Trusted() })
-	return len(c.Hosting(zones, tenant)) > 0, err
+// EdgeZones returns the zones at edge sites that may run functions of a tenant. A joined site counts even if it is
+// offline or has never linked, until it is revoked or its zones are forgotten.
+func (c *Client) EdgeZones(ctx context.Context, tenant string) ([]string, error) {
+	s, err := queryCoordinator[status](ctx, c, "status", "")
+	if err != nil {
+		return nil, err
+	}
+	var zones []string
+	for i := range s.Zones {
+		if z := &s.Zones[i]; !places.Of(&z.Digest).Trusted() {
+			zones = append(zones, z.Name)
+		}
+	}
+	for _, z := range s.Unlinked {
+		zones = append(zones, z.Name)
+	}
+	if c.deps.Resources != nil {
+		for _, r := range c.deps.Resources(api.KindRevocation, "") {
+			zones = slices.DeleteFunc(zones, func(zone string) bool { return slices.Contains(r.Revocation.Zones, zone) })
+		}
+	}
+	return c.Hosting(zones, tenant), nil
 }
 
 // allZonesTimeout is the time that first the coordinators, and then the zones have to reply.

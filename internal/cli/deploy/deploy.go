@@ -115,6 +115,7 @@ func (d *Deployer) merge(ctx context.Context, b *build.Build, p *setting.Patch) 
 	}
 	f.URL, f.Controls, f.IfVersion = before.URL, before.Controls, &before.Version
 	f.WithMaxRunning = p.Controls(api.Controls{}).MaxRunning
+	f.Decided = new(p.Has(setting.Anywhere.Key))
 	if d.Staging.Waves != nil && previous == nil {
 		fmt.Fprintf(d.Stderr, "%s is new, so it reaches all zones at once\n", f.Name)
 	} else if d.Staging.Waves != nil {

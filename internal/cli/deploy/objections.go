@@ -12,6 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/cli/input"
 	"github.com/rubato-faas/rubato/internal/cli/manifest"
+	"github.com/rubato-faas/rubato/internal/setting"
 )
 
 // objections returns why the versions of a plan must not be deployed. Functions that it leaves as they are do not count.
@@ -27,7 +28,34 @@ func (a *Applier) objections(ctx context.Context, plan *manifest.Plan) error {
 			errs = append(errs, fmt.Errorf("%s: %s", c.Name, input.Message(err)))
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, a.checkDecided(ctx, plan))...)
+}
+
+// checkDecided rejects the new functions of a plan that do not say where they may run, if the tenant has a site.
+func (a *Applier) checkDecided(ctx context.Context, plan *manifest.Plan) error {
+	var undecided []string
+	for _, c := range plan.Changes {
+		if !c.Deploy || c.Action != manifest.Create {
+			continue
+		}
+		f := &c.Function.Spec
+		isPinned := len(f.Sites) > 0 || f.SingleServer // the gateway pins a single server
+		if !isPinned && f.Decided == nil {
+			undecided = append(undecided, c.Name)
+		}
+	}
+	if len(undecided) == 0 {
+		return nil
+	}
+	var zones []string
+	err := a.Step(ctx, func(ctx context.Context) (err error) {
+		zones, err = a.Client.EdgeZones(ctx)
+		return err
+	})
+	if err != nil || len(zones) == 0 { // an older gateway lacks the route, and an offline site can still show a plan
+		return nil
+	}
+	return setting.Undecided(undecided...)
 }
 
 // checkPins rejects new zones of a function while an alias would still run elsewhere. Its owner may pin it for the

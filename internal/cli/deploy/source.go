@@ -192,5 +192,8 @@ func (d *Deployer) build(
 	f.Needs.Arch = cmp.Or(f.Needs.Arch, p.Build.ProgramArch())
 	fn.Spec = manifest.Spec(&f)
 	fn.Spec.WithMaxRunning = fn.Controls.MaxRunning
+	if patch.Has(setting.Anywhere.Key) { // never false: a site that is added during an apply must not stop it halfway
+		fn.Spec.Decided = new(true)
+	}
 	return err
 }

@@ -32,6 +32,7 @@ export function settings(f, labels) {
       ["Timeout", ms(f.timeout_ms)],
       ["Deadline", f.objective_deadline_ms > 0 && ms(f.objective_deadline_ms)],
       ["Concurrency limit", limit === 0 ? badge("0: no calls run", "warn") : limit && String(limit)],
+      ["Runs anywhere", f.controls?.anywhere && "yes"],
       ["Async retries", policy.retries && String(policy.retries)],
       ["On success", policy.on_success],
       ["On failure", policy.on_failure],

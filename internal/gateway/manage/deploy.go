@@ -114,6 +114,9 @@ func (s *Functions) put(r *http.Request, c gateway.Caller) (_ any, err error) {
 	if p.limit, err = limitParam(r); err != nil {
 		return nil, err
 	}
+	if p.decided, err = decidedParam(r); err != nil {
+		return nil, err
+	}
 	if p.known, err = knownSettings(r); err != nil {
 		return nil, err
 	}
@@ -135,6 +138,8 @@ type putRequest struct {
 	limit  *int
 	plan   *api.RolloutPlan
 	known  int // log version of the newest settings that the sender knows
+	// decided says whether the owner has chosen a value for the mark anywhere. It is nil if the sender does not say.
+	decided *bool
 }
 
 // base returns the settings that the body is decoded over, and those of them that its sender cannot know.
@@ -209,6 +214,12 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	if err := s.checkContent(r.Context(), &f); err != nil {
 		return nil, err
 	}
+	var edgeNotice []string
+	if !exists {
+		if edgeNotice, err = s.checkDecided(r.Context(), &f, r.decided); err != nil {
+			return nil, err
+		}
+	}
 	needs, had := f.Requires(), before.Requires()
 	needsMore := !exists || !needs.Equal(&had) || f.MemoryMB > before.MemoryMB || !slices.Equal(f.Sites, before.Sites)
 	silent, err := s.zones.placeable(r.Context(), s.limits.Placed(&f))
@@ -228,9 +239,7 @@ func (s *Functions) putOnce(r *putRequest) (any, error) {
 	}
 	out.Warnings = append(out.Warnings, accessWarnings(&before, &f, s.finder.Published(f.ID()))...)
 	out.Warnings = append(out.Warnings, concurrencyNotice(&before, &f)...)
-	if !exists {
-		out.Warnings = append(out.Warnings, s.edgeNotice(r.Context(), &f)...)
-	}
+	out.Warnings = append(out.Warnings, edgeNotice...)
 	return out, nil
 }
 
@@ -247,20 +256,6 @@ func concurrencyNotice(before, f *api.Function) []string {
 			"If it batches its requests, deploy it with --batching"}
 	}
 	return nil
-}
-
-// edgeNotice tells the owner of a new function that the calls of edge sites may run elsewhere. Nothing else can know
-// that the function needs a device or a database at its site.
-func (s *Functions) edgeNotice(ctx context.Context, f *api.Function) []string {
-	if len(s.limits.Placed(f).Sites) > 0 {
-		return nil
-	}
-	if atEdge, _ := s.zones.admin.EdgeSitesRun(ctx, f.Tenant); !atEdge { // the coordinators have just replied
-		return nil
-	}
-	notice := fmt.Sprintf("calls of %s that arrive at an edge site may run at the hub. If the function needs a device or "+
-		"data at its site, deploy it with --only-zone", f.Name)
-	return []string{notice}
 }
 
 // deployed is the response to PUT /v1/functions/{name}.

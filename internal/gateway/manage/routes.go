@@ -57,6 +57,7 @@ func (m *API) functionRoutes() {
 		m.tenant(change, "PUT /v1/functions/{name}/"+mark.Key, m.noContent(m.Functions.setMark))
 		m.tenant(change, "DELETE /v1/functions/{name}/"+mark.Key, m.noContent(m.Functions.setMark))
 	}
+	m.tenant(coordinators, "GET /v1/edge-zones", m.ok(m.Functions.listEdgeZones))
 	m.tenant(catalogCopy, "GET /v1/rollouts", m.ok(m.Functions.rollouts))
 	m.tenant(change, "POST /v1/functions/{name}/rollout", m.noContent(m.Functions.stepRollout))
 	m.tenant(change, "POST /v1/functions/{name}/restart", m.ok(m.Functions.restart))

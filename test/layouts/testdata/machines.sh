@@ -33,7 +33,7 @@ destroy() { # ADDRESS
 retry() { until eval "$1"; do sleep 1; done; }
 
 fill() {
-  retry 'rubato deploy --example wordcount'
+  retry 'rubato deploy --example wordcount --anywhere=false'
   echo precious >object
   retry 'rubato put kept object'
 }
