@@ -3,6 +3,7 @@ package randomzones
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -12,7 +13,10 @@ import (
 // The families of fleets. In quietEdge, one site has most calls, and the others are new or rarely called.
 const edge, regions, siblings, quietEdge = "edge", "regions", "siblings", "quiet-edge"
 
-var families = []string{edge, regions, siblings, quietEdge}
+// In smallSites, sites lack the memory for their functions. In speeds, a site is full, and run times change.
+const smallSites, speeds = "small-sites", "speeds"
+
+var families = []string{edge, regions, siblings, quietEdge, smallSites, speeds}
 
 // A run has at most maxFleetCalls, and maxZoneSeconds in all its zones together.
 const maxFleetCalls, maxZoneSeconds = 3000, 1200
@@ -32,6 +36,9 @@ type fleet struct {
 	family  string
 	members []member // at the edge, the hub is the last
 	end     float64
+	// The families smallSites and speeds have one of these instead of members.
+	shops *shops
+	scene *scene
 
 	// These are YAML: keys of the scheduler and the learner, further functions, changes, and top-level keys.
 	scheduler, learn, moreFunctions, changes, more string
@@ -60,6 +67,8 @@ var fleetTraits = []struct {
 
 func (f *fleet) isEdge() bool { return f.family == edge || f.family == quietEdge }
 
+func (f *fleet) name() string { return fmt.Sprint(f.family, " ", f.seed) }
+
 func (f *fleet) clone() *fleet {
 	c := *f
 	c.groups = slices.Clone(f.groups)
@@ -67,16 +76,29 @@ func (f *fleet) clone() *fleet {
 	return &c
 }
 
-// drawFleet draws the traits once, and the rest until a small run has time to warm up.
 func drawFleet(family string, seed uint64) *fleet {
 	d := dice{rand.New(rand.NewPCG(seed, uint64(10+slices.Index(families, family))))}
-	f := &fleet{family: family, seed: seed, has: map[string]bool{}, functions: d.whole(1, 24)}
+	f := &fleet{family: family, seed: seed, has: map[string]bool{}}
+	switch family {
+	case smallSites:
+		f.drawShops(d)
+	case speeds:
+		f.drawScene(d)
+	default:
+		f.drawMembers(d)
+	}
+	return f
+}
+
+// drawMembers draws the traits once, and the rest until a small run has time to warm up.
+func (f *fleet) drawMembers(d dice) {
+	f.functions = d.whole(1, 24)
 	for _, t := range fleetTraits {
 		f.has[t.name] = d.chance(t.chance)
 	}
 	zones := d.whole(2, 8)
 	f.load = d.linear(0.1, 0.8)
-	switch family {
+	switch f.family {
 	case edge, quietEdge:
 		zones = 1 + d.whole(1, 12)
 		f.load = d.log(0.03, 0.8)
@@ -99,7 +121,6 @@ func drawFleet(family string, seed uint64) *fleet {
 			zones = max(zones-1, 2)
 		}
 	}
-	return f
 }
 
 func (f *fleet) drawParts(d dice, zones int) bool {
@@ -309,11 +330,22 @@ func (f *fleet) drawPeers(d dice, zones int) {
 	}
 }
 
+func (f *fleet) writeHeader(w io.Writer) {
+	fmt.Fprintf(w, "name: %s-%d\nabout: %s\n", f.family, f.seed, &f.zone)
+	fmt.Fprintf(w, "duration: %s\nwarmup: %s\n", ms(f.end), ms(f.warmup))
+}
+
 // yaml returns the fleet as a scenario file. Small forests keep its runs short.
 func (f *fleet) yaml(bool) string {
+	switch f.family {
+	case smallSites:
+		return f.shopsYAML()
+	case speeds:
+		return f.sceneYAML()
+	}
 	w := &strings.Builder{}
-	fmt.Fprintf(w, "name: %s-%d\nabout: %s\n", f.family, f.seed, &f.zone)
-	fmt.Fprintf(w, "duration: %s\nwarmup: %s\nscheduler: {%s}\n", ms(f.end), ms(f.warmup), f.scheduler)
+	f.writeHeader(w)
+	fmt.Fprintf(w, "scheduler: {%s}\n", f.scheduler)
 	fmt.Fprintf(w, "learn: {publish: 500ms, trees: 2, window: 256, %s}\n", f.learn)
 	f.writeFunctions(w)
 	fmt.Fprint(w, f.moreFunctions, "zones:\n")

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	familyFlag  = flag.String("family", "", "of the fleets: edge, regions, siblings or quiet-edge (default: all)")
+	familyFlag  = flag.String("family", "", "of the fleets: "+strings.Join(families, ", ")+" (default: all)")
 	lengthFlag  = flag.Float64("length", 1, "multiplies the duration and the warm-up of fleets")
 	againstFlag = flag.String("against", "", "the only rival of fleets, such as never, or alone for no sharing")
 )
@@ -24,7 +24,7 @@ var (
 // shownFleet returns the fleet that the flags ask for.
 func shownFleet() *fleet {
 	f := drawFleet(*familyFlag, *showFlag).lengthened()
-	if *incidentsFlag {
+	if *incidentsFlag && troubleFleets[f.family] != "" {
 		f = drawTrouble(f).disturbed
 	}
 	return cmp.Or(f.placements()[*againstFlag], f)
@@ -65,6 +65,12 @@ func (f *fleet) placements() map[string]*fleet {
 	switch {
 	case *againstFlag == "alone":
 		all["alone"] = f.with("forward_by_proofs: false", "exchange: 0s")
+	case f.family == smallSites:
+		all["hub"] = f.placed(func(int) bool { return true })
+		all["by-hand"] = f.byHand()
+	case f.family == speeds:
+		all["overflow"] = f.with("forward_for_speed: false", "")
+		all["hub"] = f.placed(func(int) bool { return true })
 	case f.isEdge():
 		all["overflow"] = f.with("forward_for_speed: false", "")
 		all["hub"] = f.placed(func(int) bool { return true })
@@ -188,21 +194,37 @@ func judgeFleet(ctx context.Context, f *fleet, other build) (*verdict, error) {
 	return v, v.conclude(ctx, other)
 }
 
-// eachFamily calls judge with the fleets that the flags select, or else with the usual seeds of each family.
-func eachFamily[T any](t *testing.T, usual string, judge func(*fleet) (*T, error)) (all []*T) {
-	seeds, err := parseSeeds(cmp.Or(*zonesFlag, usual))
-	if err != nil {
-		t.Fatal(err)
-	}
+// quickFleets has the seeds that run by default, by family.
+var quickFleets = map[string]string{
+	edge: "1-2", regions: "1-2", siblings: "1-2", quietEdge: "1-2", smallSites: "11", speeds: "1",
+}
+
+// selectFleets returns the fleets that the flags select. usual has the families that fit, with their default seeds.
+func selectFleets(t *testing.T, usual map[string]string) (all []*fleet) {
 	for _, family := range families {
-		if *familyFlag == "" || *familyFlag == family {
-			all = append(all, judgeAll(t, seeds, func(seed uint64) (*T, error) {
-				return judge(drawFleet(family, seed).lengthened())
-			})...)
+		isSelected := *familyFlag == "" || *familyFlag == family
+		if !isSelected || usual[family] == "" {
+			continue
+		}
+		seeds, err := parseSeeds(cmp.Or(*zonesFlag, usual[family]))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, seed := range seeds {
+			all = append(all, drawFleet(family, seed).lengthened())
 		}
 	}
 	if len(all) == 0 {
-		t.Fatalf("no fleet has run; the families are %v", families)
+		t.Fatalf("family %q: want one of %v", *familyFlag, slices.Sorted(maps.Keys(usual)))
+	}
+	return all
+}
+
+// eachFamily calls judge with the selected fleets.
+func eachFamily[T any](t *testing.T, usual map[string]string, judge func(*fleet) (*T, error)) []*T {
+	all := judgeEach(t, selectFleets(t, usual), (*fleet).name, judge)
+	if len(all) == 0 {
+		t.Fatal("no fleet has run")
 	}
 	return all
 }
@@ -212,11 +234,16 @@ const allowedFleetLosses = 0.4
 
 func TestRandomFleets(t *testing.T) {
 	other := baseBuild(t)
-	verdicts := eachFamily(t, "1-2", func(f *fleet) (*verdict, error) { return judgeFleet(t.Context(), f, other) })
+	verdicts := eachFamily(t, quickFleets, func(f *fleet) (*verdict, error) { return judgeFleet(t.Context(), f, other) })
 	losses := report(os.Stdout, verdicts)
 	if exceedsShare(len(losses), len(verdicts), allowedFleetLosses) {
 		t.Errorf("%d losses in %d fleets", len(losses), len(verdicts))
 	}
+	var checked []strandedFleet
+	for _, v := range verdicts {
+		checked = append(checked, strandedFleet{v.best.ours, v.best.own.stranding})
+	}
+	reportStranded(t, os.Stdout, checked)
 	if *familyFlag == quietEdge && *againstFlag == "alone" {
 		reportQuietSites(t)
 	}
@@ -227,11 +254,11 @@ func TestRandomFleets(t *testing.T) {
 
 // reportQuietSites prints what sharing gains for the callers of new and rarely called sites, whom a fleet's mean hides.
 func reportQuietSites(t *testing.T) {
-	lnRatios := eachFamily(t, "1-2", func(f *fleet) (*float64, error) {
+	lnRatios := eachFamily(t, quickFleets, func(f *fleet) (*float64, error) {
 		isQuiet := func(zone int) bool { return strings.HasPrefix(f.members[zone].zone, "quiet") }
 		var scores [2]float64
 		for i, side := range []*fleet{f, f.placements()["alone"]} {
-			classes, err := serveZones(t.Context(), side, 1, isQuiet)
+			classes, _, err := serveZones(t.Context(), side, 1, isQuiet)
 			if err != nil {
 				return nil, err
 			}
@@ -242,4 +269,15 @@ func reportQuietSites(t *testing.T) {
 	})
 	mean := sum(lnRatios, func(r **float64) float64 { return **r }) / float64(len(lnRatios))
 	fmt.Printf("the quiet sites' score is %.3f times that without sharing\n", math.Exp(mean))
+}
+
+func TestFleetsAreValidAndRepeat(t *testing.T) {
+	for _, family := range []string{smallSites, speeds} {
+		for seed := range uint64(len(sceneKinds)) {
+			f := drawFleet(family, seed+1)
+			if _, err := configOf(f, rubato, 1); err != nil || f.yaml(false) != drawFleet(family, seed+1).yaml(false) {
+				t.Fatalf("%s: %v\n%s", f.name(), err, f.yaml(false))
+			}
+		}
+	}
 }

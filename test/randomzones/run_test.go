@@ -1,6 +1,7 @@
 package randomzones
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -44,13 +45,18 @@ type outcome struct {
 	Lost   float64 // the share of the others
 	// Classes has the results by function or "function/route".
 	Classes map[string]served
+
+	// Only this build reports these.
+	stranding
+	failed    float64
+	linkBytes int64
 }
 
-// score is the mean latency in ms. A lost call counts as 30 s, or as 100 runs if that is more: otherwise it would pay
-// to reject long calls.
+// score is the mean latency in ms. By default, a lost call counts as 30 s, or as 100 runs if that is more: otherwise it
+// would pay to reject long calls.
 func (z *zone) score(o outcome) float64 {
 	run := sum(z.groups, func(g *group) float64 { return g.share * g.run })
-	return o.MeanMs*(1-o.Lost) + 1000*max(30, 100*run)*o.Lost
+	return o.MeanMs*(1-o.Lost) + 1000*cmp.Or(z.failureCost, max(30, 100*run))*o.Lost
 }
 
 // workload is a zone or a fleet.
@@ -84,8 +90,10 @@ func thisBuild(ctx context.Context, z workload, c contender, seed uint64) (outco
 		return outcome{}, err
 	}
 	end, check := cfg.Streams[0].Until, idleCheck{contender: c}
-	if len(cfg.Zones) > 1 { // the check of waits is for single zones
-		w.Run(end)
+	between := checkStranding(w, &cfg)
+	if len(cfg.Zones) > 1 { // the check of idle nodes is for single zones
+		between.run(end)
+		between.drain(ctx, end+api.MaxTimeout+time.Minute)
 	}
 	for w.Now() < end {
 		w.Run(min(w.Now()+zonesched.TickInterval, end))
@@ -101,7 +109,10 @@ func thisBuild(ctx context.Context, z workload, c contender, seed uint64) (outco
 	}
 	all := sim.Total(w.FunctionStats())
 	whole := servedOf(&all)
-	return outcome{whole.MeanMs, whole.lost(), classesOf(w, &cfg)}, nil
+	return outcome{
+		MeanMs: whole.MeanMs, Lost: whole.lost(), Classes: classesOf(w, &cfg),
+		stranding: between.stranding, failed: whole.Calls - whole.Succeeded, linkBytes: w.LinkBytes(),
+	}, nil
 }
 
 // idleCheck finds calls that wait beside an idle node for longer than their policy wants. The rivals share the zone's
@@ -165,7 +176,10 @@ func otherBuild(program, cache string) (build, error) {
 			return o, fmt.Errorf("%w: %s", errOtherBuild, strings.TrimSpace(stderr.String()))
 		}
 		row := all.Results[0].Rows[0]
-		o = outcome{row.MeanMs, 1 - float64(row.Succeeded)/float64(row.Calls), classesOfRows(all.Results[0].Rows)}
+		o = outcome{
+			MeanMs: row.MeanMs, Lost: 1 - float64(row.Succeeded)/float64(row.Calls),
+			Classes: classesOfRows(all.Results[0].Rows),
+		}
 		encoded, err := json.Marshal(o)
 		return o, errors.Join(err, os.WriteFile(file, encoded, 0o600))
 	}, os.MkdirAll(cache, 0o700)

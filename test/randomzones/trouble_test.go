@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -26,6 +27,8 @@ type trouble struct {
 	// harms has the classes of callers in other zones that are worse off than without the incident, and than without
 	// links. Each is described by those three results.
 	harms []string
+	// stranding is that of the disturbed fleet on the first seed.
+	stranding stranding
 }
 
 func drawTrouble(f *fleet) *trouble {
@@ -73,19 +76,23 @@ func drawTrouble(f *fleet) *trouble {
 
 // serveZones simulates a fleet, and returns the results of the selected zones' callers by "zone/function". Those zones
 // together are "all", and so are all functions.
-func serveZones(ctx context.Context, f *fleet, seed uint64, selects func(zone int) bool) (map[string]served, error) {
+func serveZones(
+	ctx context.Context, f *fleet, seed uint64, selects func(zone int) bool,
+) (map[string]served, stranding, error) {
 	cfg, err := configOf(f, rubato, seed)
 	if err != nil {
-		return nil, err
+		return nil, stranding{}, err
 	}
 	w, err := sim.New(cfg)
 	if err != nil {
-		return nil, err
+		return nil, stranding{}, err
 	}
+	check := checkStranding(w, &cfg)
 	stats := make([][]sim.Stats, len(f.members))
 	for zone := range stats {
 		stats[zone] = make([]sim.Stats, len(cfg.Functions))
 		w.OnVisit(zone, func(v *sim.Visit, code api.Code) {
+			check.add(zone, v, code)
 			if v.Began < cfg.Warmup || !selects(zone) {
 				return
 			}
@@ -98,10 +105,10 @@ func serveZones(ctx context.Context, f *fleet, seed uint64, selects func(zone in
 			}
 		})
 	}
-	w.Run(cfg.Streams[0].Until)
-	err = w.Drain(ctx, w.Now()+cfg.Functions[0].HangUp+cfg.Warmup)
+	check.run(cfg.Streams[0].Until)
+	check.drain(ctx, w.Now()+cfg.Functions[0].HangUp+cfg.Warmup)
 	if v := w.Violation(); v != "" {
-		return nil, errors.New("broken invariant: " + v)
+		return nil, stranding{}, errors.New("broken invariant: " + v)
 	}
 	classes := map[string]served{}
 	for zone, m := range f.members {
@@ -112,7 +119,7 @@ func serveZones(ctx context.Context, f *fleet, seed uint64, selects func(zone in
 			}
 		}
 	}
-	return classes, err
+	return classes, check.stranding, ctx.Err()
 }
 
 // judge finds the harms on the first seed, and confirms them in the pooled calls of the next ones.
@@ -127,9 +134,12 @@ func (tr *trouble) judge(ctx context.Context) error {
 	}
 	for seed := uint64(1); seed <= lastHarmSeed; seed++ {
 		for side, f := range []*fleet{tr.disturbed, tr.calm, unlinked} {
-			classes, err := serveZones(ctx, f, seed, func(zone int) bool { return zone != tr.zone })
+			classes, stranded, err := serveZones(ctx, f, seed, func(zone int) bool { return zone != tr.zone })
 			if err != nil {
 				return err
+			}
+			if seed == 1 && f == tr.disturbed {
+				tr.stranding = stranded
 			}
 			for name, s := range classes {
 				results[name] = cmp.Or(results[name], &[3]served{})
@@ -154,14 +164,18 @@ func (tr *trouble) judge(ctx context.Context) error {
 // allowedSpreading is the share of fleets with a harmed class that passes.
 const allowedSpreading = 0.15
 
+// troubleFleets is a regression test with a spike, long jobs and a failure. Some other seeds do spread.
+var troubleFleets = map[string]string{edge: "9,12,14", regions: "9,12,14", siblings: "9,12,14", quietEdge: "9,12,14"}
+
 func TestIncidentsStayInTheirZone(t *testing.T) {
-	// By default, this is a regression test with a spike, long jobs and a failure. Some other seeds do spread.
-	all := eachFamily(t, "9,12,14", func(f *fleet) (*trouble, error) {
+	all := eachFamily(t, troubleFleets, func(f *fleet) (*trouble, error) {
 		tr := drawTrouble(f)
 		return tr, tr.judge(t.Context())
 	})
 	spread, byKind := 0, map[string]int{}
+	var checked []strandedFleet
 	for _, tr := range all {
+		checked = append(checked, strandedFleet{tr.calm, tr.stranding})
 		if f := tr.calm; len(tr.harms) > 0 {
 			spread++
 			byKind[tr.kind]++
@@ -174,4 +188,5 @@ func TestIncidentsStayInTheirZone(t *testing.T) {
 	if exceedsShare(spread, len(all), allowedSpreading) {
 		t.Error("too many incidents spread")
 	}
+	reportStranded(t, os.Stdout, checked)
 }

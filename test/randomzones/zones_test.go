@@ -84,24 +84,29 @@ func baseBuild(t *testing.T) build {
 
 // judgeAll judges the seeds on all cores, and leaves out those with an error.
 func judgeAll[T any](t *testing.T, seeds []uint64, judge func(seed uint64) (*T, error)) []*T {
-	verdicts := make([]*T, len(seeds))
+	return judgeEach(t, seeds, func(seed uint64) string { return fmt.Sprint("seed ", seed) }, judge)
+}
+
+// judgeEach is judgeAll for any workloads.
+func judgeEach[W, T any](t *testing.T, all []W, name func(W) string, judge func(W) (*T, error)) []*T {
+	verdicts := make([]*T, len(all))
 	var running errgroup.Group
 	running.SetLimit(runtime.GOMAXPROCS(0))
-	for i, seed := range seeds {
+	for i, w := range all {
 		running.Go(func() error {
-			v, err := judge(seed)
+			v, err := judge(w)
 			switch {
 			case errors.Is(err, errOtherBuild):
-				fmt.Printf("seed %d is left out: %v\n", seed, err)
+				fmt.Printf("%s is left out: %v\n", name(w), err)
 			case err != nil:
-				t.Errorf("seed %d: %v", seed, err)
+				t.Errorf("%s: %v", name(w), err)
 			default:
 				verdicts[i] = v
 			}
 			return nil
 		})
 		if (i+1)%20 == 0 {
-			fmt.Fprintf(os.Stderr, "%d of %d\n", i+1, len(seeds))
+			fmt.Fprintf(os.Stderr, "%d of %d\n", i+1, len(all))
 		}
 	}
 	_ = running.Wait() // each seed has reported its own error
