@@ -30,14 +30,14 @@ const (
 // mayLeaveEdge reports whether the call's version and route have run here, and the call will not be a stream.
 func (c *call) mayLeaveEdge() bool {
 	route := c.routeState()
-	return route != nil && route.ranHere && !route.streams && (c.inv.HTTP == nil || !c.inv.HTTP.Streamed)
+	return route != nil && route.ranHere && !route.streams && !c.inv.HTTP.Duplex()
 }
 
 // avoidsStart reports whether a call should go to a faster zone because its function has no sandbox here, and then sets
 // q. Calls leave until they have spent as much time on the link as a start and a run here would lose. So a function
 // that becomes busy soon gets its sandbox, and has lost at most about one start.
 func (pe *peers) avoidsStart(now time.Time, c *call, k *policy.Candidate, q *quote) bool {
-	if c.fn.h.idle+c.fn.h.refs > 0 || !c.atEdge() || !rule.On(rule.RareCall) {
+	if c.fn.h.idle+c.fn.h.refs > 0 || !c.atEdge() || pe.mayMiss(c) || !rule.On(rule.RareCall) {
 		return false
 	}
 	for _, g := range pe.byName {
@@ -173,6 +173,8 @@ func (pe *peers) edgeRatio(now time.Time, c *call, g *grantIn, runMs float64) (r
 // edgeProbeBudget is probeBudget for a call at the edge. r may be nil.
 func (r *remote) edgeProbeBudget() float64 {
 	switch {
+	case !rule.On(rule.EarlyProbe):
+		return probeBudget
 	case r == nil:
 		return firstProbeBudget
 	case r.hasOnlyFailed():
@@ -203,5 +205,8 @@ func (g *grantIn) noteLoad() {
 // the zone is full, so that the slots of a small hub go to the sites and functions that gain most.
 func (g *grantIn) congestionMs(slotMs float64) float64 {
 	full := min(g.full.v, maxFullShare)
+	if full == 0 || !rule.On(rule.FullHub) {
+		return 0
+	}
 	return slotMs * full / (1 - full)
 }

@@ -233,7 +233,7 @@ const (
 	ActAskObjects
 	// ActCopy: copy the payload and the inputs of Call to this site, as far as they are at others. EvCopied follows. ID.
 	ActCopy
-	// ActPing: send a wire.Ping with ID to zone To. EvReceipt follows.
+	// ActPing: send a wire.Ping with ID and Padded to zone To. EvReceipt follows.
 	ActPing
 	// ActDownload: send Download to Node. ID is its function version.
 	ActDownload
@@ -271,6 +271,7 @@ type Action struct {
 	GrantID  uint64
 	Epoch    api.Epoch
 	Resumed  bool
+	Padded   bool
 	Left     bool
 	Deleted  bool
 	Blocked  bool

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/internal/link"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
@@ -80,7 +81,11 @@ func (z *Zone) flush(now time.Time, g *grantIn, out []Action) []Action {
 // receipt handles another zone's receipt for a call or a ping.
 func (z *Zone) receipt(now time.Time, r *wire.Receipt, out []Action) []Action {
 	g := z.peers.grants[r.From]
-	if g != nil {
+	switch {
+	case g == nil:
+	case len(r.Padding) > 0:
+		g.link.Surveyed(now)
+	default:
 		g.link.Receipt(now, r.ID, r.ClockUs)
 	}
 	return z.flush(now, g, out)
@@ -97,6 +102,9 @@ func (pe *peers) ping(now time.Time, out []Action) []Action {
 		punctual := g.expires.Sub(now) > renewalMargin(pe.cfg)-TickInterval
 		if len(g.kinds) > 0 && punctual && g.link.Clear(now) {
 			continue
+		}
+		if pe.needsHub && pe.budget.limit == 0 && g.place.Trusted() && g.link.Survey(now) {
+			out = append(out, Action{Kind: ActPing, ID: link.SurveyID, To: g.from, Padded: true})
 		}
 		if id, due := g.link.Ping(now); due {
 			out = append(out, Action{Kind: ActPing, ID: id, To: g.from})

@@ -4,13 +4,11 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/rule"
 	"github.com/rubato-faas/rubato/zonesched/internal/proof"
 )
 
 // This file says which calls make and follow the proofs of package proof.
-
-// maxProvenBytes is the largest result of a proven route.
-const maxProvenBytes = 16 << 10
 
 func (c *call) proofID() uint64 {
 	if c.proven.version != c.fn.spec.Version {
@@ -22,14 +20,15 @@ func (c *call) proofID() uint64 {
 
 // provable reports whether the call's function takes part, and whether its route can be read without the store.
 func (c *call) provable() bool {
-	return c.fn.marks.EagerForwarding && len(c.fn.spec.Sites) == 0 && c.inv.PayRef == ""
+	return (c.fn.marks.EagerForwarding || c.fn.marks.Anywhere) && len(c.fn.spec.Sites) == 0 && c.inv.PayRef == ""
 }
 
 // prove notes the outcome of a call that has asked for proofs, and adds to its response those that its sender lacks.
 func (gr *grantor) prove(c *call, a *wire.Response) {
-	asked := c.inv.ProofsFrom != 0 && c.inv.Forwarded != "" && gr.cfg.ForwardByProofs && c.provable()
+	asked := c.inv.ProofsFrom != 0 && c.inv.Forwarded != ""
+	showsWarmth := c.fn.marks.Anywhere && c.inv.Forwarded == "" && len(gr.senders) > 0 && gr.cfg.place().Trusted()
 	ran := c.state == callRunning && !a.Rejected && !a.Moved && c.version == c.fn.spec.Version
-	if !asked || !ran {
+	if !asked && !showsWarmth || !ran || !gr.cfg.ForwardByProofs || !c.provable() {
 		return
 	}
 	book := gr.proofs[c.inv.Tenant]
@@ -39,10 +38,18 @@ func (gr *grantor) prove(c *call, a *wire.Response) {
 	}
 	switch {
 	case failed(a.Code, a.HTTPStatus()):
-		book.Failed(c.proofID(), c.inv.Forwarded)
+		if asked {
+			book.Failed(c.proofID(), c.inv.Forwarded)
+		}
 	case !isClientError(a.HTTPStatus()) && !c.missedKey(): // only hits compare between zones
-		small := !a.Streams && resultBytes(a.Result, a.ResultBytes) <= maxProvenBytes
-		book.Succeeded(c.proofID(), a.Timing.RunMs, small)
+		size := uint32(min(resultBytes(a.Result, a.ResultBytes), wire.StreamBytes/4))
+		if a.Streams {
+			size = wire.StreamBytes
+		}
+		book.Succeeded(c.proofID(), a.Timing.RunMs, size)
+	}
+	if !asked {
+		return
 	}
 	if changes := book.Since(c.inv.ProofsFrom); changes != nil {
 		a.Proofs = &wire.Proofs{Epoch: gr.fleet.term.Epoch(), From: c.inv.ProofsFrom, List: changes}
@@ -54,7 +61,7 @@ func isClientError(status int) bool { return status/100 == 4 }
 
 // usesProofs reports whether a call asks a zone for proofs, and follows them.
 func (pe *peers) usesProofs(c *call, g *grantIn) bool {
-	return pe.cfg.ForwardByProofs && c.atEdge() && c.provable() && g.place.Trusted()
+	return pe.cfg.ForwardByProofs && c.atEdge() && c.provable() && g.place.Trusted() && rule.On(rule.Proofs)
 }
 
 // takeProofs moves the proofs out of a response.
@@ -93,6 +100,8 @@ func (pe *peers) zoneRatio(now time.Time, c *call, g *grantIn) float64 {
 	switch p := pe.proof(c, g); {
 	case p.Fails:
 		return 1
+	case !rule.On(rule.ZoneSpeed):
+		return 1
 	case p.RunMs == 0:
 		return g.speed.ratio(now)
 	}
@@ -110,6 +119,5 @@ func (g *grantIn) ratio(now time.Time) float64 {
 // needsProof reports whether a call may leave an edge zone with a proof, although its route has not run there.
 func (c *call) needsProof() bool {
 	route := c.routeState()
-	streamed := c.inv.HTTP != nil && c.inv.HTTP.Streamed
-	return c.fn.marks.ForwardFirstCalls && route != nil && !route.ranHere && !route.streams && !streamed
+	return c.fn.marks.ForwardFirstCalls && route != nil && !route.ranHere && !route.streams && !c.inv.HTTP.Duplex()
 }

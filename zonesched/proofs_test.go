@@ -91,7 +91,7 @@ func TestWhichCallsGetAProof(t *testing.T) {
 		"no eager forwarding":  func(s *setup) { s.marks.EagerForwarding = false },
 		"failure":              func(s *setup) { s.code = api.CodeFunction },
 		"client error":         func(s *setup) { s.result = `{"statusCode":404}` },
-		"large result":         func(s *setup) { s.result = strings.Repeat("1", maxProvenBytes+1) },
+		"large result":         func(s *setup) { s.result = strings.Repeat("1", 16<<10+1) },
 	} {
 		b := newBed(t, nil)
 		b.node("a", 8, 1)
@@ -109,7 +109,7 @@ func TestWhichCallsGetAProof(t *testing.T) {
 		})
 		got := b.responded("c", s.code).Proofs
 		want := &wire.Proofs{Epoch: b.z.Epoch(), From: 1}
-		want.List = []wire.Proof{{ID: proof.ID(f.spec, &s.inv), Seq: 1, RunMs: 10}}
+		want.List = []wire.Proof{{ID: proof.ID(f.spec, &s.inv), Seq: 1, RunMs: 10, Bytes: 2048}}
 		proven := got != nil && got.List[0].RunMs > 0
 		if proven != (name == "") {
 			t.Errorf("%q: %+v", name, got)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/rule"
 	"github.com/rubato-faas/rubato/zonesched/internal/link"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
@@ -51,7 +53,7 @@ func (q *quote) extraPriceMs(hereMs float64) float64 {
 // it was last measured. Only calls with much data can find that out.
 func (q *quote) retriesLink(now time.Time, c *call, gainMs, leastMs float64) bool {
 	hopedMs := gainMs + q.to.link.HopeMs(q.traffic) + q.to.link.DelaysMs(now, q.traffic) - q.loadMs
-	if c.hoped || q.overBudget || hopedMs <= leastMs {
+	if c.hoped || q.overBudget || hopedMs <= leastMs || !rule.On(rule.RetryLink) {
 		return false
 	}
 	c.hoped = true
@@ -80,7 +82,8 @@ func (pe *peers) quote(now time.Time, c *call, g *grantIn, p *forecast) quote {
 	if q.ratio != 1 {
 		execMs = p.runMs * q.ratio
 	}
-	isWarm := r.warm(now, c.atEdge()) || pe.proof(c, g).RunMs > 0 // other sites keep it warm
+	proof := pe.proof(c, g) // other sites keep its function warm
+	isWarm := r.warm(now, c.atEdge()) || proof.RunMs > 0 || proof.Bytes > 0 && c.fn.marks.Anywhere
 	if !isWarm {
 		q.startMs = (p.startMs + c.firstMs()) / float64(max(c.fn.waiting(), 1))
 	}
@@ -139,7 +142,13 @@ func (pe *peers) traffic(now time.Time, c *call, g *grantIn) link.Traffic {
 			up.Bulk, up.Pulled = up.Bulk+o.Bytes, true
 		}
 	}
-	return link.Traffic{Up: up, Down: responseLoad(c.fn.responses.predict(inv))}
+	down := c.fn.responses.predict(inv)
+	if c.fn.marks.Anywhere && !c.fn.responses.knows(inv) {
+		if proven := pe.proof(c, g).Bytes; proven != wire.StreamBytes {
+			down = max(down, int64(proven))
+		}
+	}
+	return link.Traffic{Up: up, Down: responseLoad(down)}
 }
 
 // responseLoad is a response with a body of this size on a link.

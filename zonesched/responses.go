@@ -30,6 +30,11 @@ func (s *responseSizes) find(inv *api.Invocation) int {
 	return slices.IndexFunc(s.routes, func(r routeSize) bool { return r.route == inv.Sketch.Route })
 }
 
+// knows reports whether a call of this route has had a response.
+func (s *responseSizes) knows(inv *api.Invocation) bool {
+	return s.find(inv) >= 0 || inv.Sketch == nil && s.all.n > 0
+}
+
 func (s *responseSizes) predict(inv *api.Invocation) int64 {
 	if i := s.find(inv); i >= 0 {
 		return int64(s.routes[i].bytes.v)

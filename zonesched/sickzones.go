@@ -8,6 +8,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/rule"
 )
 
 // A zone that has lost a function's database is always free, so it attracts overflow, and stays the home of functions
@@ -17,7 +18,8 @@ import (
 //  2. A later call succeeds elsewhere. If calls fail here instead, the usual share rises until it explains step 1.
 //  3. One later call probes the zone. If it fails, the zone is ejected until the next probe.
 //
-// Any success there ends all that. A key that keeps failing counts once for its route, and is also judged by itself.
+// Any success there ends all that, and calls with nothing to lose keep trying.
+// A key that keeps failing counts once for its route, and is also judged by itself.
 //
 // A hang shows as a failure only when its caller gives up, and all calls until then would be lost. So calls also stay
 // away while as many as in step 1 are overdue there, without any response in between.
@@ -27,6 +29,8 @@ const (
 	maxSubjects = 64
 	// subjectWeight is the weight of the newest call in subject.usual.
 	subjectWeight = 0.05
+	// doomedInterval is how often a call that would miss its deadline here tries a zone that is avoided.
+	doomedInterval = time.Second
 )
 
 // subject is a route whose calls were forwarded, or one affinity key of it that has failed in another zone.
@@ -102,7 +106,10 @@ func (c *call) avoidsZone(now time.Time, g *grantIn) bool {
 	}
 	for s := range c.subjects {
 		h := s.zones[g]
-		if h == nil || !s.keepsAway(now, h, c.inv.Retry) {
+		if h == nil || !s.keepsAway(now, h, c.inv.Retry) || !rule.On(rule.SickZone) {
+			continue
+		}
+		if c.isDoomed && !c.inv.Retry && now.Sub(h.sentAt) >= doomedInterval && rule.On(rule.DoomedProbe) {
 			continue
 		}
 		// Anonymous callers can make a route look sick, and that must not turn overflow off. Nor may calls that are only

@@ -16,14 +16,19 @@ type Proof struct {
 	Seq uint64 `msgpack:"s"`
 	// RunMs is the geometric mean. It is 0 if a recent call has failed, streamed, or had a large result.
 	RunMs float32 `msgpack:"r,omitempty"`
+	// Bytes is the size of the largest recent result. It is 0 if no call has succeeded.
+	Bytes uint32 `msgpack:"b,omitempty"`
 	// Fails: calls of two zones have failed, and none has succeeded.
 	Fails bool `msgpack:"f,omitempty"`
 }
+
+// StreamBytes is Proof.Bytes after a streamed response.
+const StreamBytes = 1<<32 - 1
 
 // Bytes is about the size of p, on a link and in memory. p may be nil.
 func (p *Proofs) Bytes() int64 {
 	if p == nil {
 		return 0
 	}
-	return 48 + 30*int64(len(p.List))
+	return 48 + 35*int64(len(p.List))
 }

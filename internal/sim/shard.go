@@ -102,6 +102,8 @@ func (s *shard) lead(epoch api.Epoch) {
 	s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch})
 }
 
+var padding = make([]byte, wire.PaddingBytes)
+
 func (s *shard) sendFunctions() {
 	limits := map[string]int{}
 	marks := map[string]api.Controls{} // like all newly deployed functions
@@ -109,7 +111,9 @@ func (s *shard) sendFunctions() {
 		id, f := s.specs[i].ID(), &s.cfg.Functions[i]
 		eager := !f.NoEagerForwarding
 		isHandler := f.Spec.CallsPerSandbox() == 1 // the others stand for web servers
-		marks[id] = api.Controls{EagerForwarding: eager, ForwardFirstCalls: eager, FinishAbandoned: isHandler}
+		marks[id] = api.Controls{
+			EagerForwarding: eager, ForwardFirstCalls: eager, FinishAbandoned: isHandler, Anywhere: !f.NotAnywhere,
+		}
 		if f.MaxRunning > 0 {
 			limits[id] = f.MaxRunning
 		}
@@ -218,7 +222,10 @@ func (s *shard) do(e *event) {
 	case evPing:
 		p := s.payloads.take(e.ref).(*wire.Ping)
 		r := &wire.Receipt{From: s.zone, ID: p.ID, ClockUs: s.clock().UnixMicro()}
-		s.net.send(s.w.zoneAt[p.From], controlBytes, evReceipt, r)
+		if p.Padded {
+			r.Padding = padding
+		}
+		s.net.send(s.w.zoneAt[p.From], controlBytes+int64(len(r.Padding)), evReceipt, r)
 	case evReceipt:
 		s.step(&zonesched.Event{Kind: zonesched.EvReceipt, Receipt: s.payloads.take(e.ref).(*wire.Receipt)})
 	case evPool:
@@ -451,7 +458,7 @@ func (s *shard) zoneAction(a *zonesched.Action) {
 		to, cancel := s.w.shards[s.w.zoneAt[a.To]], &zonesched.Event{Kind: zonesched.EvCancel, ID: a.ID, Left: left}
 		s.net.send(to.index, controlBytes, evDo, func() { to.step(cancel) })
 	case zonesched.ActPing:
-		s.net.send(s.w.zoneAt[a.To], controlBytes, evPing, &wire.Ping{From: s.zone, ID: a.ID})
+		s.net.send(s.w.zoneAt[a.To], controlBytes, evPing, &wire.Ping{From: s.zone, ID: a.ID, Padded: a.Padded})
 	case zonesched.ActGrant:
 		s.grants++
 		s.net.send(s.w.zoneAt[a.To], controlBytes, evGrant, a.Grant)

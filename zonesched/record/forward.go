@@ -81,6 +81,11 @@ func (d *Decision) explainWhyForwarded(t *text, free bool) {
 		t.say("Its affinity key moved to another zone: the expected gain pays for loading its state there.")
 	case reason == ForwardProven:
 		t.say("The function had never run such a call here, but it has worked in zone %s for other sites.", d.Forward.Zone)
+	case reason == ForwardMiss:
+		t.say("The function had no idle sandbox here, and zone %s was expected to be faster than a cold start.",
+			d.Forward.Zone)
+	case reason == ForwardWarming:
+		t.say("Neither zone was known to have a sandbox, and one in zone %s will serve more calls.", d.Forward.Zone)
 	case reason == ForwardCold:
 		t.say("The function had no sandbox here, and its calls had been too rare to pay for a cold start.")
 	case reason == ForwardFaster:

@@ -207,6 +207,10 @@ const (
 	ForwardPinned = "pinned" // the function may not run in this zone
 	// ForwardCold: the function has no sandbox at this site, and too few calls to pay for one.
 	ForwardCold = "cold"
+	// ForwardMiss: the function has no idle sandbox at this site, and may run anywhere.
+	ForwardMiss = "miss"
+	// ForwardWarming is ForwardMiss, although the other zone may have to start a sandbox too.
+	ForwardWarming = "warming"
 	// ForwardProven: the route has never run at this site, but it has worked in the other zone for other sites.
 	ForwardProven = "proven"
 	// ForwardLinkProbe: the call measures whether the link has become faster.

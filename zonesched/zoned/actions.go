@@ -60,7 +60,7 @@ func (s *scheduler) execute(now time.Time, a *zonesched.Action) {
 	case zonesched.ActGrant:
 		s.conn.Send(wire.SubjectGrants(a.To), a.Grant)
 	case zonesched.ActPing:
-		s.conn.Send(wire.SubjectPings(a.To), &wire.Ping{From: zone, ID: a.ID})
+		s.conn.Send(wire.SubjectPings(a.To), &wire.Ping{From: zone, ID: a.ID, Padded: a.Padded})
 	case zonesched.ActForward:
 		s.sessions.Forwarder.Forward(a, epoch)
 		if !a.At.IsZero() {

@@ -52,6 +52,7 @@ func (t Traffic) Bytes() int64 { return t.Up.Inline + t.Up.Bulk + t.Down.Inline 
 type Link struct {
 	up, down     direction
 	trial        trial
+	survey       survey
 	rtt          minimum
 	assumedRTTMs float64
 	// offset is this zone's clock minus the one in the other zone's messages, when they arrive. What a message adds to
@@ -215,6 +216,7 @@ func (l *Link) measureWait(now time.Time, clockUs int64) {
 func (l *Link) Reset() {
 	l.offset, l.acks, l.unacked, l.unackedMB, l.pingedAt = minimum{}, false, nil, 0, time.Time{}
 	l.up.delayMs, l.down.delayMs, l.lastWaitMs, l.meanWaitMs = 0, 0, 0, 0
+	l.survey.nextAt = time.Time{}
 }
 
 func (l *Link) remove(i int) {

@@ -2,6 +2,7 @@ package proof
 
 import (
 	"math"
+	"math/bits"
 	"slices"
 	"sort"
 
@@ -17,6 +18,8 @@ const (
 	probation = 10
 	// leastLnRatio is the smallest difference between two run times that counts.
 	leastLnRatio = 0.1
+	// Results count as at least leastBytes, and as small up to smallBytes.
+	leastBytes, smallBytes = 2 << 10, 16 << 10
 )
 
 // Book has the proofs that a zone gives for one tenant.
@@ -31,19 +34,22 @@ type Book struct {
 type route struct {
 	sent      wire.Proof
 	runs      mean   // of its successes
+	bytes     uint32 // the largest recent result
 	owed      int    // successes until it is proven
 	failedFor string // the zone whose call failed first
 	confirmed bool   // another zone's call has failed too
 }
 
-// Succeeded notes a success. With small, the result was neither large nor a stream: a first call cannot price those.
-func (b *Book) Succeeded(id uint64, runMs float64, small bool) {
+// Succeeded notes a success, and the size of its result. Only small results give the proof a run time, since a site
+// that goes by that alone cannot price others.
+func (b *Book) Succeeded(id uint64, runMs float64, bytes uint32) {
 	r := b.route(id)
 	r.runs.add(runMs)
 	r.owed = max(r.owed-1, 0)
-	if !small {
+	if bytes > smallBytes {
 		r.owed = probation
 	}
+	r.bytes = max(bytes, r.bytes-r.bytes/4, leastBytes)
 	b.publish(r)
 }
 
@@ -85,12 +91,13 @@ func (b *Book) doubt(id uint64) *bool { return &b.doubted[id%uint64(len(b.doubte
 
 // publish gives a route the next sequence number if its state has changed, or its run time clearly has.
 func (b *Book) publish(r *route) {
-	next := wire.Proof{ID: r.sent.ID, Fails: r.confirmed && r.runs.samples == 0}
+	next := wire.Proof{ID: r.sent.ID, Bytes: r.bytes, Fails: r.confirmed && r.runs.samples == 0}
 	if r.owed == 0 {
 		next.RunMs = float32(math.Exp(r.runs.ln))
 	}
 	sameTime := math.Abs(float64(next.RunMs-r.sent.RunMs)) <= 2*leastLnRatio*float64(r.sent.RunMs)
-	if r.sent.Seq != 0 && next.Fails == r.sent.Fails && sameTime {
+	sameSize := bits.Len32(next.Bytes) == bits.Len32(r.sent.Bytes)
+	if r.sent.Seq != 0 && next.Fails == r.sent.Fails && sameTime && sameSize {
 		return
 	}
 	b.seq++

@@ -19,14 +19,14 @@ func copyOf(b *Book) *Copy {
 
 func TestWithdrawnProofReturns(t *testing.T) {
 	var b Book
-	b.Succeeded(1, 100, true)
+	b.Succeeded(1, 100, 1)
 	b.Failed(1, "a")
 	b.Failed(1, "b")
 	for i := range probation {
 		if p := copyOf(&b).Of("t", 1); p.RunMs > 0 || p.Fails {
 			t.Fatalf("after %d successes: %+v", i, p)
 		}
-		b.Succeeded(1, 100, true)
+		b.Succeeded(1, 100, 1)
 	}
 	if c := copyOf(&b); c.Of("t", 1).RunMs != 100 || c.Of("other", 1).RunMs != 0 {
 		t.Errorf("%+v", c)
@@ -42,9 +42,9 @@ func TestFailureNeedsTwoZonesAndOutlastsItsEviction(t *testing.T) {
 		}
 	}
 	for id := range uint64(maxRoutes) {
-		b.Succeeded(id+1, 100, true)
+		b.Succeeded(id+1, 100, 1)
 	}
-	b.Succeeded(0, 100, true)
+	b.Succeeded(0, 100, 1)
 	if p := copyOf(&b).Of("t", 0); p.RunMs > 0 || len(b.byID) != maxRoutes || len(b.Since(1)) != maxChanges {
 		t.Errorf("%+v among %d routes", p, len(b.byID))
 	}
@@ -66,7 +66,7 @@ func TestRatio(t *testing.T) {
 		var b Book
 		var local Local
 		for id := range uint64(minRoutes) {
-			b.Succeeded(id, 100, true)
+			b.Succeeded(id, 100, 1)
 			local.Add(now, "t", id, hereMs)
 		}
 		c := copyOf(&b)

@@ -111,7 +111,7 @@ func (c *Callers) invokeRoute(subject string, forwarded, resumed bool) messaging
 	return messaging.OnRequest(e.Conn, subject, func(req *wire.Invoke, replyTo string) {
 		if forwarded {
 			req.Call.Forwarded = cmp.Or(req.Call.Forwarded, "unknown") // no grant has this zone, so the core rejects it
-			e.sendReceipt(req.Call.Forwarded, req.Call.ID)
+			e.sendReceipt(&wire.Ping{From: req.Call.Forwarded, ID: req.Call.ID})
 		} else {
 			req.Call.Forwarded = ""
 		}

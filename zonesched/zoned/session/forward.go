@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"sync"
 	"time"
@@ -122,10 +123,16 @@ func (f *Forwarder) onStreamed(u *wire.StreamUse) {
 
 // sendReceipt tells another zone that its call or ping has arrived. It does not wait for the loop, whose queue is no
 // part of the link.
-func (e *env) sendReceipt(zone, id string) {
-	if api.CheckName("zone", zone) == nil {
-		e.Conn.Send(wire.SubjectReceipts(zone), &wire.Receipt{From: e.Zone, ID: id, ClockUs: time.Now().UnixMicro()})
+func (e *env) sendReceipt(p *wire.Ping) {
+	if api.CheckName("zone", p.From) != nil {
+		return
 	}
+	r := &wire.Receipt{From: e.Zone, ID: p.ID, ClockUs: time.Now().UnixMicro()}
+	if p.Padded {
+		r.Padding = make([]byte, wire.PaddingBytes)
+		_, _ = rand.Read(r.Padding) // it never fails
+	}
+	e.Conn.Send(wire.SubjectReceipts(p.From), r)
 }
 
 func (f *Forwarder) leader(zone string) *Leader {

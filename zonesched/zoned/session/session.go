@@ -144,7 +144,7 @@ func (m *Manager) LeaderRoutes() []messaging.Route {
 		c.invokeRoute(wire.SubjectForwardResume(zone), true, true),
 		messaging.On(m.env.Conn, wire.SubjectLeader(zone, "cancel"), c.onCancel),
 		messaging.On(m.env.Conn, wire.SubjectForwardCancel(zone), c.onForwardCancel),
-		messaging.On(m.env.Conn, wire.SubjectPings(zone), func(p *wire.Ping) { m.env.sendReceipt(p.From, p.ID) }),
+		messaging.On(m.env.Conn, wire.SubjectPings(zone), m.env.sendReceipt),
 		messaging.On(m.env.Conn, wire.SubjectReceipts(zone), m.Forwarder.onReceipt),
 		messaging.On(m.env.Conn, wire.SubjectLeader(zone, "streamed"), m.Forwarder.onStreamed),
 	}
