@@ -29,7 +29,7 @@ func (pe *peers) mayMiss(c *call) bool {
 		return false
 	}
 	route := c.routeState()
-	return c.affinity == 0 && !asksForStream(c.inv.HTTP) && (route == nil || !route.streams)
+	return c.hasCaller() && c.affinity == 0 && !asksForStream(c.inv.HTTP) && (route == nil || !route.streams)
 }
 
 func asksForStream(r *api.HTTPRequest) bool {
@@ -91,27 +91,27 @@ func (pe *peers) knowsCostOfResponse(c *call, g *grantIn) bool {
 	return proof.Bytes > 0 || c.fn.responses.knows(c.inv) || g.link.IsWide()
 }
 
-// fillCache follows the forward of a call whose function has no sandbox here. It starts one if that would serve calls
-// sooner than the hub, and takes free memory or that of clearly rarer functions.
-func (z *Zone) fillCache(now time.Time, c *call, out []Action) []Action {
+// nodeToFill follows the forward of a call whose function has no sandbox here. It returns a node for one, if that would
+// serve calls sooner than the hub, and takes free memory or that of clearly rarer functions.
+func (pe *peers) nodeToFill(now time.Time, c *call) *node {
 	f, q := c.fn, &c.departure.quote
-	if f.h.idle+f.h.refs > 0 || !z.peers.mayMiss(c) || !q.to.place.Trusted() || !rule.On(rule.FillCache) {
-		return out
+	if f.h.idle+f.h.refs > 0 || !pe.mayMiss(c) || !q.to.place.Trusted() || !rule.On(rule.FillCache) {
+		return nil
 	}
-	p := z.peers.missForecast(now, c, q.to)
+	p := pe.missForecast(now, c, q.to)
 	savedMs := q.totalMs - q.startMs + q.congestionMs - p.warmMs
 	if savedMs <= 0 {
-		return out
+		return nil
 	}
-	n := z.fleet.warmPlace(now, f, false)
+	n := pe.fleet.warmPlace(now, f, false)
 	f.remotes.awayMs += savedMs
 	if n == nil && f.remotes.awayMs >= p.startMs {
-		n = z.fleet.placeOverRarer(now, f)
+		n = pe.fleet.placeOverRarer(now, f)
 	}
 	if n != nil {
 		f.remotes.awayMs = 0
 	}
-	return z.prewarmFor(now, f, n, out)
+	return n
 }
 
 // placeOverRarer returns a node on which a sandbox of f evicts only those that get far fewer calls, or nil.

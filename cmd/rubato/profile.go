@@ -23,12 +23,14 @@ func newProfile(g *globals) *cobra.Command {
 	var seconds int
 	var file, node, coordinator string
 	cmd := &cobra.Command{
-		Use: "profile [" + strings.Join(profile.Kinds(), " | ") + "]", Args: cobra.MaximumNArgs(1),
+		Use: "profile [KIND]", Args: cobra.MaximumNArgs(1),
 		ValidArgs: profile.Kinds(),
 		Short:     "Capture a pprof profile of a running daemon",
 		Long: `Capture a profile for "go tool pprof" from the scheduler at --server, a node in its zone, or a
 coordinator. Under "rubato up" and "rubato site", all daemons on a machine share one process and therefore one
-profile. Requires an operator token.`,
+profile. Requires an operator token.
+
+KIND is one of ` + strings.Join(profile.Kinds(), ", ") + ". The default is cpu.",
 		Example: "  rubato profile\n  rubato profile heap --node edge-n1 --file heap.pprof\n" +
 			"  rubato profile goroutine --coordinator g1",
 		RunE: func(cmd *cobra.Command, a []string) error {

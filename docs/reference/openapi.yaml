@@ -4833,8 +4833,7 @@ components:
          Retries, Resent, NodesLost,
          NodesIgnored, Missed, IdleDeclined, Explored, Prewarmed, Hopeless, UnknownCompletions, FencedCompletions,
          Shadowed, ShadowDelayed, ShadowElsewhere, Hedged, HedgeWins, WaitingStopped, WaitingResumed, ForestDropped,
-         ForestRestored, Estimates, Clauses, Scouted, ShadowSlots, RuleDropped, RuleRestored, PrewarmedAhead,
-         PrewarmsUsed]
+         ForestRestored, Estimates, Clauses, PrewarmedAhead, PrewarmsUsed]
       properties:
         Accepted: {type: integer, format: int64}
         Answered: {type: integer, format: int64}
