@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/zonesched/admin"
 )
@@ -36,7 +37,8 @@ func awaitReach(ctx context.Context, cmd *cobra.Command, c *client.Client, revis
 
 // unreachedMeans says what follows from each state.
 var unreachedMeans = map[string]string{
-	admin.ReachPending:  "it has not saved the change yet, and may lose it in a restart. Check its log and its disk",
+	admin.ReachPending: "it has not saved the change yet, and may lose it in a restart. Check its log and its disk, and that " +
+		"it runs " + wire.OldestRelease + " or later",
 	admin.ReachSilent:   "it does not respond. If it still runs, the previous state applies there until it reconnects",
 	admin.ReachDiverged: "it may miss changes since the coordinators were restored: see rubato doctor",
 	admin.ReachOffline:  "it is offline. The previous state applies there until it reconnects",

@@ -19,6 +19,21 @@ func (s *catalogService) rejectScheduler(who string) error {
 	return err
 }
 
+// rejectedScheduler gets no revocations, but keeps serving. So health checks name it for rejectedFor.
+type rejectedScheduler struct {
+	who string
+	at  time.Time
+}
+
+const rejectedFor = time.Minute
+
+func (s *catalogService) tooOldRemarks() []wire.Remark {
+	if r := s.tooOld.Load(); r != nil && time.Since(r.at) < rejectedFor {
+		return []wire.Remark{wire.TooOldRemark(r.who)}
+	}
+	return nil
+}
+
 // revokedMachine is the context key of a machine that is being revoked. checkReaders does not ask it: a stolen server
 // never replies.
 type revokedMachine struct{}

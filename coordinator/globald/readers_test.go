@@ -1,6 +1,7 @@
 package globald
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,5 +32,8 @@ func TestSchedulersAndBackupsOfOlderReleasesAreRejected(t *testing.T) {
 		if ch.Code != api.CodeInvalid || !strings.Contains(ch.Message, want) {
 			t.Errorf("%+v got %+v", pull, ch)
 		}
+	}
+	if remarks := b.leader().healthCheck().Remarks; !slices.Contains(remarks, wire.TooOldRemark("a scheduler of zone z")) {
+		t.Errorf("the health check has %+v", remarks)
 	}
 }

@@ -131,6 +131,9 @@ func (c *checker) daemon(where string, result *wire.HealthCheck, ahead time.Dura
 		c.tooOld(where)
 		return
 	}
+	if wire.IsTooOld(result.Version) && !slices.Contains(result.Remarks, wire.TooOldRemark("")) {
+		c.tooOld(where)
+	}
 	c.remarks(where, result.Remarks...)
 	ahead += time.Duration(result.AheadMs) * time.Millisecond
 	c.daemons = append(c.daemons, daemonInfo{where, result.Version, ahead})
