@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/rubato-faas/rubato/zonesched/internal/speed"
 )
 
 // checkIndex checks functionIndex, and the chains of nested calls that rest on it.
@@ -57,7 +59,7 @@ func (f *function) mayBeDormant(now time.Time) bool {
 	for i := range f.remotes.zones {
 		times = append(times, f.remotes.zones[i].ranAt)
 	}
-	isRecent := func(t time.Time) bool { return !t.IsZero() && now.Sub(t) < speedTTL }
+	isRecent := func(t time.Time) bool { return !t.IsZero() && now.Sub(t) < speed.TTL }
 	return !f.isBusy() && !slices.ContainsFunc(times, isRecent)
 }
 

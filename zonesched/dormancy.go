@@ -3,6 +3,8 @@ package zonesched
 import (
 	"slices"
 	"time"
+
+	"github.com/rubato-faas/rubato/zonesched/internal/speed"
 )
 
 // Most functions of a provider are called rarely. One that has not been used for an hour is dormant: it keeps all that
@@ -13,7 +15,7 @@ const (
 	// dormancyInterval is how often the zone looks for functions that have become dormant.
 	dormancyInterval = time.Minute
 	// dormantAfter exceeds the longest time for which a tick reads anything of a past call.
-	dormantAfter = speedTTL + dormancyInterval
+	dormantAfter = speed.TTL + dormancyInterval
 )
 
 // dormancy is a function's state in functionIndex.active.

@@ -8,12 +8,13 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/httpstatus"
 	"github.com/rubato-faas/rubato/internal/base/rule"
+	"github.com/rubato-faas/rubato/zonesched/internal/speed"
 	"github.com/rubato-faas/rubato/zonesched/policy"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
 // An edge zone has many functions and few calls of each, too few for each to find a faster zone alone. So a function
-// starts from what all have measured (zoneSpeed), and its own measurements take over. It thereby goes to a zone where
+// starts from what all have measured (speed.Zone), and its own measurements take over. It thereby goes to a zone where
 // it has never run, and where it may lack a device or a database: this file also keeps such failures few.
 
 const (
@@ -155,16 +156,16 @@ func (pe *peers) edgeRatio(now time.Time, c *call, g *grantIn, runMs float64) (r
 		return max(own, 1), record.SpeedOfFunction
 	case own != 1 || zone == 1 || runMs < probeLinks*g.link.RTTMs(now):
 		return own, record.SpeedOfFunction
-	case r == nil || r.lnRatio.n == 0 || now.Sub(r.ranAt) > speedTTL:
+	case r == nil || r.samples.Count == 0 || now.Sub(r.ranAt) > speed.TTL:
 		return zone, record.SpeedOfZone
 	}
 	// Both estimates count by their precision, so a steady function needs fewer calls to take over than a noisy one.
-	weight := functionVariance / (functionVariance + r.squaredError())
-	lnRatio := weight*r.lnRatio.v + (1-weight)*math.Log(zone)
+	weight := functionVariance / (functionVariance + r.samples.SquaredError())
+	lnRatio := weight*r.samples.LnRatio + (1-weight)*math.Log(zone)
 	switch {
-	case lnRatio > -leastLnRatio:
+	case lnRatio > -speed.LeastLnRatio:
 		return 1, record.SpeedOfFunction
-	case r.lnRatio.n < minSpeedSamples || weight < 0.5:
+	case r.samples.Count < speed.MinSamples || weight < 0.5:
 		return math.Exp(lnRatio), record.SpeedOfZone
 	}
 	return math.Exp(lnRatio), record.SpeedOfFunction

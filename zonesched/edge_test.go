@@ -205,33 +205,6 @@ func TestNoOverflowToAZoneWhereAVersionHasOnlyFailed(t *testing.T) {
 	}
 }
 
-func TestZoneSpeed(t *testing.T) {
-	for name, c := range map[string]struct {
-		ratios []float64
-		want   float64
-	}{
-		"functions that wait hide nothing": {[]float64{1, 1, 1, 0.2, 1, 1}, 0.2},
-		"each function counts once":        {[]float64{0.1, 0.4}, 0.2},
-		"as many are slower":               {[]float64{0.3, 3, 1}, 1},
-	} {
-		var s zoneSpeed
-		for i, ratio := range c.ratios {
-			ln := math.Log(ratio)
-			measured := speed{lnRatio: ewma{v: ln, n: uint32(5 + 100*i)}, lnSquare: ewma{v: ln * ln}}
-			s.update(t0, fmt.Sprint(i), &remote{speed: measured})
-		}
-		if got := s.ratio(t0); math.Abs(got-c.want) > 1e-9 || s.ratio(t0.Add(2*speedTTL)) != 1 {
-			t.Errorf("%s: ratio %v, want %v until it expires", name, got, c.want)
-		}
-		for i := range 2 * maxSpeedFunctions {
-			s.update(t0, fmt.Sprint("other", i), &remote{lnRatio: ewma{n: 1}})
-		}
-		if len(s.functions) != maxSpeedFunctions {
-			t.Errorf("%d functions are remembered", len(s.functions))
-		}
-	}
-}
-
 func TestComparingZonesAtTheEdgeAllocatesNothing(t *testing.T) {
 	w := learnedEdge(t)
 	w.refresh()

@@ -103,14 +103,14 @@ func (pe *peers) zoneRatio(now time.Time, c *call, g *grantIn) float64 {
 	case !rule.On(rule.ZoneSpeed):
 		return 1
 	case p.RunMs == 0:
-		return g.speed.ratio(now)
+		return g.speed.Ratio(now)
 	}
 	return g.ratio(now)
 }
 
 // ratio is the zone's ratio of run times by probes, or else by proofs.
 func (g *grantIn) ratio(now time.Time) float64 {
-	if ratio := g.speed.ratio(now); ratio < 1 {
+	if ratio := g.speed.Ratio(now); ratio < 1 {
 		return ratio
 	}
 	return g.proofs.Ratio(now)

@@ -177,8 +177,8 @@ func TestServerErrorIsNoGainInSpeed(t *testing.T) {
 	w := neighbors{newTwoZones(t, 1, nil)}
 	w.step(&Event{Kind: EvPredictor, Predictor: knowsRoutes{}})
 	w.send(200, request{failsThere: true})
-	if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.lnRatio.v != 0 {
-		t.Errorf("the failing zone has the ratio e^%.1f", r.lnRatio.v)
+	if r := w.z.fleet.fns["t/f"].remoteIn("core"); r.samples.LnRatio != 0 {
+		t.Errorf("the failing zone has the ratio e^%.1f", r.samples.LnRatio)
 	}
 }
 

@@ -1,4 +1,4 @@
-package zonesched
+package speed
 
 import (
 	"math"
@@ -6,17 +6,17 @@ import (
 	"time"
 )
 
-// zoneSpeed is how much faster another zone is than this edge zone, by what its functions have measured there.
+// Zone is how much faster another zone is than this edge zone, by what its functions have measured there.
 //
 // It is the mean of the functions that are faster there. Those that mostly wait are as fast on both sides, and would
 // hide that gain. Among equal zones, noise makes as many functions look slower as faster, so the faster ones must be
 // the clear majority of those that differ. Each function counts once, however often it is called.
-type zoneSpeed struct {
+type Zone struct {
 	functions []functionSpeed // the least recently measured first
 	lnRatio   float64         // 0 unless the zone is faster
 }
 
-// functionSpeed is a function's part in a zoneSpeed. It outlives the version that has measured it.
+// functionSpeed is a function's part in a Zone. It outlives the version that has measured it.
 type functionSpeed struct {
 	name    string
 	lnRatio float64 // 0 unless the zones clearly differ
@@ -24,23 +24,23 @@ type functionSpeed struct {
 	at      time.Time
 }
 
-// maxSpeedFunctions limits the functions of a zoneSpeed. One more replaces the least recently measured.
+// maxSpeedFunctions limits the functions of a Zone. One more replaces the least recently measured.
 const maxSpeedFunctions = 64
 
-// ratio is the run time there divided by that here, for a function that has not measured it. It is at most 1.
-func (s *zoneSpeed) ratio(now time.Time) float64 {
-	if s.lnRatio == 0 || now.Sub(s.functions[len(s.functions)-1].at) > speedTTL {
+// Ratio is the run time there divided by that here, for a function that has not measured it. It is at most 1.
+func (s *Zone) Ratio(now time.Time) float64 {
+	if s.lnRatio == 0 || now.Sub(s.functions[len(s.functions)-1].at) > TTL {
 		return 1
 	}
 	return math.Exp(s.lnRatio)
 }
 
-// update takes what a function has measured so far.
-func (s *zoneSpeed) update(now time.Time, name string, r *remote) {
-	latest := functionSpeed{name: name, lnRatio: r.clearLnRatio(), samples: r.lnRatio.n, at: now}
-	s.functions = slices.DeleteFunc(s.functions, func(f functionSpeed) bool { return now.Sub(f.at) > speedTTL })
+// Update takes what a function has measured so far.
+func (s *Zone) Update(now time.Time, name string, measured *Samples) {
+	latest := functionSpeed{name: name, lnRatio: measured.Clear(), samples: measured.Count, at: now}
+	s.functions = slices.DeleteFunc(s.functions, func(f functionSpeed) bool { return now.Sub(f.at) > TTL })
 	switch i := slices.IndexFunc(s.functions, func(f functionSpeed) bool { return f.name == name }); {
-	case i >= 0 && latest.samples < min(s.functions[i].samples, minSpeedSamples):
+	case i >= 0 && latest.samples < min(s.functions[i].samples, MinSamples):
 		return // an earlier version knows more
 	case i >= 0:
 		s.functions = slices.Delete(s.functions, i, i+1)
@@ -51,7 +51,7 @@ func (s *zoneSpeed) update(now time.Time, name string, r *remote) {
 	s.lnRatio = meanOfFaster(s.functions)
 }
 
-// meanOfFaster returns zoneSpeed.lnRatio.
+// meanOfFaster returns Zone.lnRatio.
 func meanOfFaster(functions []functionSpeed) float64 {
 	var faster, slower, samples uint32
 	sum := 0.0
@@ -59,13 +59,13 @@ func meanOfFaster(functions []functionSpeed) float64 {
 		switch {
 		case f.lnRatio < 0:
 			faster++
-			samples += min(f.samples, minSpeedSamples)
+			samples += min(f.samples, MinSamples)
 			sum += f.lnRatio
 		case f.lnRatio > 0:
 			slower++
 		}
 	}
-	if faster <= 2*slower || samples < minSpeedSamples {
+	if faster <= 2*slower || samples < MinSamples {
 		return 0
 	}
 	return sum / float64(faster)
