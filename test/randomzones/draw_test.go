@@ -40,6 +40,7 @@ type zone struct {
 	slotMB, cacheMB         float64
 	rate, warmup, storeMbps float64
 	slowedTo                float64
+	slotFactor              float64 // see contender
 	failureCost             float64 // what a lost call counts as; 0 means the default of score
 
 	incident *incident // nil: callers are patient, and nothing happens

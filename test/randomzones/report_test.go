@@ -45,7 +45,7 @@ func (d *duel) rerun(ctx context.Context, own, other build, seed uint64) (ours, 
 	ours, ownErr := own(ctx, ownLoad, rubato, seed)
 	theirs, otherErr := other(ctx, otherLoad, rival, seed)
 	if err := errors.Join(ownErr, otherErr); err != nil {
-		return ours, theirs, fmt.Errorf("against %s, seed %d: %w", d.rival.policy, seed, err)
+		return ours, theirs, fmt.Errorf("against %s, seed %d: %w", d.rival.name(), seed, err)
 	}
 	return ours, theirs, nil
 }
@@ -86,7 +86,7 @@ func judge(ctx context.Context, z *zone, other build, contenders []contender) (*
 	for _, c := range contenders {
 		theirs, err := other(ctx, z, c, 1)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", c.policy, err)
+			return nil, fmt.Errorf("%s: %w", c.name(), err)
 		}
 		v.each = append(v.each, duel{zone: z, rival: c, own: own, other: theirs})
 	}
@@ -107,7 +107,7 @@ func report(w io.Writer, verdicts []*verdict) (losses []duel) {
 	rows := map[string][]duel{}
 	for _, v := range verdicts {
 		for _, d := range v.each {
-			rows[d.rival.policy] = append(rows[d.rival.policy], d)
+			rows[d.rival.name()] = append(rows[d.rival.name()], d)
 		}
 		rows["the best"] = append(rows["the best"], v.best)
 		for _, trait := range v.best.zone.traitNames() {
@@ -125,7 +125,7 @@ func report(w io.Writer, verdicts []*verdict) (losses []duel) {
 	slices.SortFunc(losses, func(a, b duel) int { return cmp.Compare(b.confirmed, a.confirmed) })
 	fmt.Fprintf(w, "%d of %d zones are confirmed losses\n", len(losses), len(verdicts))
 	for _, d := range losses {
-		fmt.Fprintf(w, "zone %d: %.2f times %s; %s\n", d.zone.seed, d.confirmed, d.rival.policy, d.zone)
+		fmt.Fprintf(w, "zone %d: %.2f times %s; %s\n", d.zone.seed, d.confirmed, d.rival.name(), d.zone)
 	}
 	return losses
 }

@@ -25,6 +25,25 @@ type contender struct {
 	// binds: it leaves a call in the queue of its node, and does not look at the others again.
 	binds      bool
 	usesForest bool
+	// slotFactor multiplies the slots of a zone's nodes, but not their cores and memory; 0 means 1.
+	slotFactor float64
+}
+
+func (c contender) name() string {
+	if c.slotFactor > 0 {
+		return fmt.Sprintf("%s, %gx slots", c.policy, c.slotFactor)
+	}
+	return c.policy
+}
+
+// yaml returns the scenario file with which c runs w.
+func (c contender) yaml(w workload) string {
+	if z, isZone := w.(*zone); isZone {
+		resized := *z
+		resized.slotFactor = c.slotFactor
+		w = &resized
+	}
+	return w.yaml(!c.usesForest)
 }
 
 var (
@@ -37,6 +56,8 @@ var (
 		{policy: "ch-bl", binds: true},
 		{policy: "hiku"},
 	}
+	// moreSlots are further rivals in mixed zones. Like express calls, they let the kernel divide the cores.
+	moreSlots = []contender{{policy: "least-loaded", slotFactor: 2}, {policy: "least-loaded", slotFactor: 4}}
 )
 
 // outcome is the result of one run.
@@ -68,7 +89,7 @@ type workload interface {
 type build func(ctx context.Context, z workload, c contender, seed uint64) (outcome, error)
 
 func configOf(z workload, c contender, seed uint64) (sim.Config, error) {
-	s, err := scenario.Read(strings.NewReader(z.yaml(!c.usesForest)))
+	s, err := scenario.Read(strings.NewReader(c.yaml(z)))
 	if err != nil {
 		return sim.Config{}, err
 	}
@@ -158,7 +179,7 @@ func otherBuild(program, cache string) (build, error) {
 	}
 	cache = filepath.Join(cache, api.SHA256(binary))
 	return func(ctx context.Context, z workload, c contender, seed uint64) (o outcome, _ error) {
-		text := z.yaml(!c.usesForest)
+		text := c.yaml(z)
 		file := filepath.Join(cache, api.SHA256(fmt.Append(nil, "classes", text, c.policy, seed)))
 		if cached, err := os.ReadFile(file); err == nil && json.Unmarshal(cached, &o) == nil {
 			return o, nil

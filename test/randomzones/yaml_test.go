@@ -153,7 +153,7 @@ func (z *zone) writeNodes(w io.Writer, c *class) {
 	}
 	memoryMB := max(128*math.Ceil(z.slotMB*c.slots/128), 2*z.largestMB())
 	fmt.Fprintf(w, "      - {count: %g, class: %s, cores: %g, slots: %g, memory_mb: %.0f, by_use: %v, cache: %.0fMB,\n",
-		c.count, c.name, c.cores, c.slots, memoryMB, z.has["by-use"], z.cacheMB)
+		c.count, c.name, c.cores, c.slots*max(z.slotFactor, 1), memoryMB, z.has["by-use"], z.cacheMB)
 	fmt.Fprintf(w, "         speed: {cpu: %.2f, io: %.2f}, drift: 0.05, store_rtt: 2ms, link_mbps: %.0f, hidden: [%s]}\n",
 		c.speed, c.speedOf(true), c.mbps, hidden)
 }

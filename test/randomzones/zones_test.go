@@ -70,6 +70,17 @@ func parseSeeds(text string) (seeds []uint64, _ error) {
 // comparesRules reports whether another build's rule replaces the rivals.
 func comparesRules() bool { return *baseFlag != "" && !*rivalFlag }
 
+// contendersOf returns what Rubato is compared with in a zone.
+func contendersOf(seed uint64) []contender {
+	switch {
+	case comparesRules():
+		return []contender{rubato}
+	case isMixed(seed):
+		return slices.Concat(rivals, moreSlots)
+	}
+	return rivals
+}
+
 // baseBuild returns the build that runs the rivals.
 func baseBuild(t *testing.T) build {
 	if *baseFlag == "" {
@@ -128,12 +139,9 @@ func TestRandomZones(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, contenders := baseBuild(t), rivals
-	if comparesRules() {
-		contenders = []contender{rubato}
-	}
+	other := baseBuild(t)
 	verdicts := judgeAll(t, seeds, func(seed uint64) (*verdict, error) {
-		return judge(t.Context(), draw(seed), other, contenders)
+		return judge(t.Context(), draw(seed), other, contendersOf(seed))
 	})
 	losses := report(os.Stdout, verdicts)
 	if len(verdicts) == 0 || exceedsShare(len(losses), len(verdicts), allowedLosses) {
@@ -151,6 +159,16 @@ func TestZonesAreValidAndRepeat(t *testing.T) {
 		if _, err := scenario.Read(strings.NewReader(text)); err != nil || text != draw(seed).yaml(false) {
 			t.Fatalf("zone %d: %v\n%s", seed, err, text)
 		}
+	}
+}
+
+func TestRivalWithMoreSlotsHasTheSameHardware(t *testing.T) {
+	z := draw(firstMixed)
+	usual := contender{}.yaml(z)
+	want := strings.Replace(usual, fmt.Sprintf("slots: %g,", z.classes[0].slots),
+		fmt.Sprintf("slots: %g,", 4*z.classes[0].slots), 1)
+	if got := (contender{slotFactor: 4}).yaml(z); got != want || got == usual {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }
 
