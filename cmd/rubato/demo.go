@@ -50,7 +50,8 @@ scenes: slow imports, health checks behind reports, state per customer, and a co
 In a fifth scene, edge sites choose between their own nodes and a data center behind a slow link. Each verdict
 is against the best other policy.
 
-Functions run in real sandboxes, but their expensive steps wait instead of computing. Rubato starts untrained.
+Functions run in real sandboxes, but their expensive steps wait instead of computing. Health checks and reports
+share emulated cores, and there least-loaded also runs with twice and four times the slots. Rubato starts untrained.
 If other programs make the warm-up slow, the demo starts over up to twice, except with --short. On a machine
 that is too busy or too slow, it completes, and labels its figures as unreliable.
 

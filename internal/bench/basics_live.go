@@ -23,6 +23,7 @@ func (s *situation) live(ctx context.Context, o *BasicsOptions, policy string) (
 		name, asDeclared := strings.CutSuffix(policy, declaredSuffix)
 		node, sched := &opts.Node.Node.Node, &opts.Zone.Zone.Sched
 		node.Slots, node.MemoryMB, node.ByUse = size.slots, size.memoryMB, !asDeclared
+		node.Express = false                      // as in the simulated rows; beside calls that wait, an express call would be free
 		sched.Policy, sched.Records = name, 1<<16 // enough records to explain all calls at the end
 	}
 	err = bed.Run(ctx, configure, func(c *Client) error {

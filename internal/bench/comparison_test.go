@@ -75,7 +75,11 @@ func TestEveryPolicyOfTheDemoGetsTheSameCalls(t *testing.T) {
 		got[a.zone] = append(got[a.zone], request{a.At, a.Load.Function, a.Path, a.customer, a.workMs})
 	}
 	for zone := range got {
-		if len(got[zone]) == 0 || !slices.Equal(got[zone], got[0]) {
+		want := got[0]
+		if d.runs[zone].slotFactor > 0 {
+			want = slices.DeleteFunc(slices.Clone(want), func(r request) bool { return r.function != "routes" })
+		}
+		if len(got[zone]) == 0 || !slices.Equal(got[zone], want) {
 			t.Errorf("zone %s gets other calls", d.runs[zone].zone())
 		}
 	}
@@ -97,7 +101,10 @@ func TestDemoDetailsHaveChartsAndConditions(t *testing.T) {
 	if err := demoResult(2, HostCPU{1, 2}).WriteDetails(&out); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`(?m)^routes: .*\n(  .*\n)*  least-loaded +█+ +[\d.]+ ms`, "expensive steps wait"} {
+	for _, want := range []string{
+		`(?m)^routes: .*\n(  .*\n)*  least-loaded +█+ +[\d.]+ ms`, "expensive steps wait", "emulated cores",
+		`(?m)^routes /health: .*\n(  .*\n)*  least-loaded 4x +█+ +5\.0 ms`, `(?m)^routes /report: `,
+	} {
 		if !regexp.MustCompile(want).MatchString(out.String()) {
 			t.Errorf("want %s:\n%s", want, &out)
 		}
@@ -116,7 +123,7 @@ func TestDemoIsShortAndLabelsUnreliableFigures(t *testing.T) {
 		}
 		text := out.String()
 		if !strings.Contains(text, want) || !strings.Contains(text, "█") ||
-			strings.Contains(text, "UNRELIABLE") == (want == "=> level") || strings.Count(text, "\n") > 23 {
+			strings.Contains(text, "UNRELIABLE") == (want == "=> level") || strings.Count(text, "\n") > 34 {
 			t.Errorf("want %q:\n%s", want, text)
 		}
 	}

@@ -120,10 +120,15 @@ type run struct {
 	wait     time.Duration
 	calls    []Call // those after the warm-up
 	prewarms uint64
+	// slotFactor, unless 0, multiplies the slots of scenes with cores. The run then plays only those.
+	slotFactor int
 }
 
-// name returns the policy, with its wait if it has one.
+// name returns the policy, with its wait or its factor of slots if it has one.
 func (r *run) name() string {
+	if r.slotFactor > 0 {
+		return fmt.Sprintf("%s %dx", r.policy, r.slotFactor)
+	}
 	if r.wait > 0 {
 		return r.policy + " " + r.wait.String()
 	}
@@ -216,17 +221,21 @@ func newDemo(o DemoOptions) *demo {
 	for _, w := range fixedWaits {
 		d.runs = append(d.runs, &run{policy: "fixed-delay", wait: w})
 	}
-	d.runs = slices.DeleteFunc(append(d.runs, &run{policy: ours}), func(r *run) bool {
+	d.runs = append(d.runs, &run{policy: ours})
+	for _, factor := range []int{2, 4} {
+		d.runs = append(d.runs, &run{policy: "least-loaded", slotFactor: factor})
+	}
+	d.runs = slices.DeleteFunc(d.runs, func(r *run) bool {
 		return len(o.Only) > 0 && !slices.Contains(o.Only, r.policy)
 	})
 	for i := range d.scenes {
 		s, rng := &d.scenes[i], rand.New(rand.NewPCG(o.Seed, uint64(i)))
 		s.perS *= o.Rate
 		var loads [][]*Load // by zone
-		for _, r := range d.runs {
+		for _, r := range d.runsOf(s) {
 			loads = append(loads, s.loads(r.zone()))
 		}
-		for _, a := range mirror(rng, s.draw(rng, loads[0], d.warmUp/3, d.warmUp+o.Duration), len(d.runs)) {
+		for _, a := range mirror(rng, s.draw(rng, loads[0], d.warmUp/3, d.warmUp+o.Duration), len(loads)) {
 			a.Load = loads[a.zone][slices.Index(loads[0], a.Load)]
 			d.arrivals = append(d.arrivals, a)
 		}
@@ -234,6 +243,15 @@ func newDemo(o DemoOptions) *demo {
 	}
 	slices.SortStableFunc(d.arrivals, func(a, b Arrival) int { return cmp.Compare(a.At, b.At) })
 	return d
+}
+
+// runsOf returns the runs that play a scene. They are the first of d.runs, so their zones have the same indexes.
+func (d *demo) runsOf(s *scene) []*run {
+	return slices.DeleteFunc(slices.Clone(d.runs), func(r *run) bool { return r.slotFactor > 0 && s.cores == 0 })
+}
+
+func (d *demo) runIn(zone string) *run {
+	return d.runs[slices.IndexFunc(d.runs, func(r *run) bool { return r.zone() == zone })]
 }
 
 // exchangeInterval is how often the demo's zones offer their trees. The default is longer than the demo.
@@ -248,12 +266,9 @@ func (d *demo) configure(opts *daemons.Options) {
 	for _, r := range d.runs {
 		opts.Zones = append(opts.Zones, daemons.ZoneSpec{Name: r.zone(), Tier: "core", Region: "demo"})
 	}
-	opts.AdjustNode = func(i int, cfg *daemons.NodeConfig) {
-		cfg.Node.Node.MemoryMB, cfg.Node.Node.Tags = nodes[i].nodeMemoryMB, []string{nodes[i].name}
-		cfg.NoPrestart = true
-	}
+	opts.AdjustNode = func(i int, cfg *daemons.NodeConfig) { nodes[i].configure(cfg, d.runIn(cfg.Node.Zone)) }
 	opts.AdjustZone = func(cfg *daemons.ZoneConfig) {
-		r := d.runs[slices.IndexFunc(d.runs, func(r *run) bool { return r.zone() == cfg.Zone.Zone })]
+		r := d.runIn(cfg.Zone.Zone)
 		s := &cfg.Zone.Sched
 		s.Policy, s.Seed, s.PolicyConfig.FixedDelay = r.policy, d.o.Seed, cmp.Or(r.wait, s.PolicyConfig.FixedDelay)
 		s.MaxWaitRuns = 0 // some policies would reject calls, and their means would leave these out

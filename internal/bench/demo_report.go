@@ -21,11 +21,11 @@ func (d *demo) summarise(res *DemoResult, cpu HostCPU) {
 	f := &res.Fairness
 	f.Rate, f.HostCPU, f.RemoteRatio, f.Notes = d.o.Rate, map[string]float64{}, map[string]float64{}, demoNotes
 	f.OthersCPU = d.othersCPU
-	var names []string
 	var all []Call
 	var best *run
 	for _, r := range d.runs {
-		names, all, f.HostCPU[r.name()] = append(names, r.name()), append(all, r.calls...), cpu.Share()
+		all = append(all, r.calls...)
+		f.HostCPU[r.name()] = cpu.Share()
 		if r.wait == 0 {
 			continue
 		}
@@ -36,28 +36,51 @@ func (d *demo) summarise(res *DemoResult, cpu HostCPU) {
 		f.FixedWaitsMs, f.FixedMeansMs = append(f.FixedWaitsMs, waitMs), append(f.FixedMeansMs, meanMs)
 	}
 	for _, s := range d.scenes {
-		var calls [][]Call
-		for _, r := range d.runs {
-			calls = append(calls, inScene(r.calls, s.name))
+		res.Scenes = append(res.Scenes, d.compare(&s, s.name, s.about, ""))
+		if len(s.routes) == 1 {
+			continue
 		}
-		res.Scenes = append(res.Scenes, compare(s.name, s.about, names, calls))
+		for _, route := range s.routes {
+			about := fmt.Sprintf("only the calls of %g ms", route.ms)
+			res.Scenes = append(res.Scenes, d.compare(&s, s.name+" "+route.path, about, route.path))
+		}
 	}
 	for _, r := range d.runs {
 		if r.wait > 0 && r != best {
 			continue
 		}
-		total := r.row(r.calls, "all", "")
-		total.Prewarms = r.prewarms
-		res.Policies = append(res.Policies, total)
+		if r.slotFactor == 0 {
+			total := r.row(r.calls, "all", "")
+			total.Prewarms = r.prewarms
+			res.Policies = append(res.Policies, total)
+		}
 		for _, s := range d.scenes {
-			res.Policies = append(res.Policies, r.row(inScene(r.calls, s.name), s.name, s.about))
+			if slices.Contains(d.runsOf(&s), r) {
+				res.Policies = append(res.Policies, r.row(inScene(r.calls, s.name), s.name, s.about))
+			}
 		}
 	}
 	f.Breaches = breaches(res.Scenes, all, cpu)
 }
 
+// compare evaluates a scene's calls to one path, or all of them if path is empty.
+func (d *demo) compare(s *scene, name, about, path string) Comparison {
+	var names []string
+	var calls [][]Call
+	isOther := func(c Call) bool { return path != "" && c.Arrival.Path != path }
+	for _, r := range d.runsOf(s) {
+		names = append(names, r.name())
+		calls = append(calls, slices.DeleteFunc(inScene(r.calls, s.name), isOther))
+	}
+	return compare(name, about, names, calls)
+}
+
+const coresNote = "In routes, calls slow each other down as on shared cores; 2x and 4x have that many times the slots."
+
 var demoNotes = []string{
 	"functions run in real sandboxes, but their expensive steps wait instead of computing",
+	"in routes, a node's calls share its emulated cores equally, and only rubato runs express calls",
+	"least-loaded 2x and 4x play only routes, with that many times the slots, and the same cores and memory",
 	"each policy has a zone with equal nodes; all get the same calls at the same time, with their routes and keys",
 	"calls arrive open-loop (Poisson), and latency is measured from the scheduled arrival",
 	"rubato starts untrained; calls during the warm-up are excluded for all policies",
@@ -73,6 +96,9 @@ func inScene(calls []Call, name string) []Call {
 func (r *run) row(calls []Call, name, about string) PolicyRow {
 	row := Summarise(calls, "all", func(c *Call) float64 { return c.E2EMs })
 	row.Policy, row.Function, row.Role = r.policy, name, about
+	if r.slotFactor > 0 {
+		row.Policy = r.name()
+	}
 	return row
 }
 
@@ -154,6 +180,7 @@ func writeCalls(w io.Writer, runs []*run) error {
 func (res *DemoResult) WriteText(w io.Writer) error {
 	out := bufio.NewWriter(w) // Flush returns the first error
 	fmt.Fprintln(out, "Mean latency of the same calls. Sandboxes are real; their expensive steps wait.")
+	fmt.Fprintln(out, coresNote)
 	for i := range res.Scenes {
 		s := &res.Scenes[i]
 		s.writeChart(out, func(x *Contender) bool {
@@ -174,7 +201,7 @@ func (res *DemoResult) WriteDetails(w io.Writer) error {
 	for i := range res.Scenes {
 		res.Scenes[i].writeChart(out, showAll)
 		p("\n")
-		if res.Scenes[i].Name != edgeSceneName {
+		if slices.ContainsFunc(res.Policies, func(r PolicyRow) bool { return r.Function == res.Scenes[i].Name }) {
 			res.writeTable(out, res.Scenes[i].Name)
 			p("\n")
 		}
@@ -189,7 +216,9 @@ func (res *DemoResult) WriteDetails(w io.Writer) error {
 	}
 	prewarms := map[string]uint64{}
 	for _, r := range res.Policies {
-		prewarms[r.Policy] += r.Prewarms
+		if r.Function == "all" {
+			prewarms[r.Policy] = r.Prewarms
+		}
 	}
 	p("  - prewarms, which are starts without a call, including the warm-up: %s\n", list("%s %d", prewarms))
 	p("  - the machine's cores were %.0f %% busy\n", 100*slices.Max(slices.Collect(maps.Values(f.HostCPU))))

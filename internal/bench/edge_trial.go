@@ -157,35 +157,44 @@ func (t *edgeTrial) options(dir, zone, tier string, slots int, runFactor float64
 	o.Zone.Gateway.Auth, o.Zone.Gateway.Tokens = "on", []gateway.Token{{Token: t.token, Tenant: edgeTenant, Operator: true}}
 	n := &o.Node.Node.Node
 	n.Slots, n.Cores, n.MemoryMB, n.ByUse = slots, float64(slots), 2*slots*edgeMemoryMB, false
+	n.Express = false // a call above the slots would slow down no other
 	o.Node.NoPrestart = true
 	app := t.scene.app
 	app.RunFactor = runFactor
-	o.Node.Hook = func(d noded.Deps) noded.Deps {
-		process := &placedRuntime{d.Runtimes[api.RuntimeProcess], map[string]string{standin.Variable: app.Encode()}}
-		d.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: process}
-		return d
-	}
+	o.Node.Hook = placedRuntime{env: map[string]string{standin.Variable: app.Encode()}}.hook
 	return o
 }
 
-// placedRuntime starts the stand-in application with the speed of its node.
+// placedRuntime starts the stand-in application with the speed or the cores of its node.
 type placedRuntime struct {
 	sandbox.Runtime
-	env map[string]string
+	env   map[string]string
+	cores *Shared // nil: calls do not slow each other down
 }
 
-func (r *placedRuntime) Capabilities() []string {
+// hook puts a copy of r around a node's process runtime.
+func (r placedRuntime) hook(d noded.Deps) noded.Deps {
+	r.Runtime = d.Runtimes[api.RuntimeProcess]
+	d.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: r}
+	return d
+}
+
+func (r placedRuntime) Capabilities() []string {
 	if c, ok := r.Runtime.(sandbox.Capabilities); ok {
 		return c.Capabilities()
 	}
 	return nil
 }
 
-func (r *placedRuntime) Start(ctx context.Context, fn *api.Function, artifact string,
+func (r placedRuntime) Start(ctx context.Context, fn *api.Function, artifact string,
 	out sandbox.Output) (sandbox.Sandbox, error) {
 	placed := *fn
 	placed.Env = r.env
-	return r.Runtime.Start(ctx, &placed, artifact, out)
+	sb, err := r.Runtime.Start(ctx, &placed, artifact, out)
+	if err != nil || r.cores == nil {
+		return sb, err
+	}
+	return &computingSandbox{sb, r.cores}, nil
 }
 
 func (t *edgeTrial) deploy(ctx context.Context, c *Client) error {

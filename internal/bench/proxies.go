@@ -285,6 +285,7 @@ func (t *webTrial) startAll(ctx context.Context) ([]string, error) {
 func (t *webTrial) machineFile(i int) string { return filepath.Join(t.dir, fmt.Sprint("machine", i)) }
 
 // startRubato starts separate daemons with their defaults. Each node has the slots and the memory for one replica.
+// Its slots are the replica's workers, and so a limit.
 func (t *webTrial) startRubato(ctx context.Context) (url string, err error) {
 	if err = t.startServers(ctx, slog.New(slog.DiscardHandler)); err != nil {
 		return "", err
@@ -300,7 +301,8 @@ func (t *webTrial) startRubato(ctx context.Context) (url string, err error) {
 	for i, speed := range t.speeds {
 		name := fmt.Sprint("z-n", i+1)
 		if _, err := t.daemon(ctx, "node", name, fmt.Sprintf(
-			"node: {zone: z, name: %s, dir: %q, node: {slots: %d, memory_mb: %d, class: speed-%.0f}}\nshared_paths: [%q]",
+			"node: {zone: z, name: %s, dir: %q, node: {slots: %d, express: false, memory_mb: %d, class: speed-%.0f}}\n"+
+				"shared_paths: [%q]",
 			name, filepath.Join(t.dir, name), replicaWorkers, memoryMB, 10*speed, t.machineFile(i))); err != nil {
 			return "", err
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"strconv"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,51 +34,17 @@ type hardware struct {
 // runHeader has a call's run time in ms. It reaches the node in the event, which no scheduler reads.
 const runHeader = "x-run-ms"
 
-// shared is a resource whose users all slow down equally if demand exceeds its capacity.
-type shared struct {
-	mu               sync.Mutex
-	capacity, demand float64 // a capacity of 0 means no limit
-	share            float64
-	changed          chan struct{} // closed when share changes
-}
-
-// addDemand adds to the demand. It returns the share of its demand that each user gets until the channel is closed.
-func (s *shared) addDemand(more float64) (float64, <-chan struct{}) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	share := 1.0
-	if s.demand += more; s.capacity > 0 && s.demand > s.capacity {
-		share = s.capacity / s.demand
-	}
-	if share != s.share {
-		if s.changed != nil {
-			close(s.changed)
-		}
-		s.share, s.changed = share, make(chan struct{})
-	}
-	return share, s.changed
-}
-
 // use waits for work that takes left if s meets its whole demand, wants.
-func (h *hardware) use(ctx context.Context, s *shared, wants float64, left time.Duration) error {
+func (h *hardware) use(ctx context.Context, s *bench.Shared, wants float64, left time.Duration) error {
 	if left <= 0 {
 		return nil
 	}
-	share, changed := s.addDemand(wants)
-	defer s.addDemand(-wants)
-	for from := time.Now(); left > 0; share, changed = s.addDemand(0) {
-		select {
-		case <-time.After(time.Duration(float64(left)/share) + 1):
-		case <-changed:
-		case <-ctx.Done():
-			return sandbox.StopError(ctx)
-		}
-		now := time.Now()
-		left, from = left-time.Duration(share*float64(now.Sub(from))), now
+	late, err := s.Use(ctx, wants, left)
+	if err == nil {
+		h.waits.Add(1)
+		h.late.Add(int64(late))
 	}
-	h.waits.Add(1)
-	h.late.Add(int64(-left))
-	return nil
+	return err
 }
 
 // machine is the hardware of one node. It wraps the node's process runtime.
@@ -87,14 +52,14 @@ type machine struct {
 	sandbox.Runtime
 	*hardware
 	index       int
-	cores, link shared
+	cores, link bench.Shared
 }
 
 // hook returns the hook that puts the i-th node, which is one of a group, on its machine.
 func (h *hardware) hook(i int, group *sim.Nodes) func(noded.Deps) noded.Deps {
 	return func(d noded.Deps) noded.Deps {
 		m := &machine{Runtime: d.Runtimes[api.RuntimeProcess], hardware: h, index: i}
-		m.cores.capacity, m.link.capacity = group.Cores, 1
+		m.cores.Capacity, m.link.Capacity = group.Cores, 1
 		d.Runtimes = map[api.Runtime]sandbox.Runtime{api.RuntimeProcess: m}
 		d.Store = &remoteStore{Store: d.Store, machine: m, group: group}
 		return d

@@ -15,7 +15,7 @@ import (
 func TestComputationsShareCores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &machine{hardware: &hardware{speed: func(int, sim.Kernel, time.Duration) float64 { return 2 }}}
-		m.cores.capacity = 1
+		m.cores.Capacity = 1
 		var all sync.WaitGroup
 		began := time.Now()
 		for work, want := range map[float64]float64{200: 200, 600: 400} {
@@ -29,8 +29,13 @@ func TestComputationsShareCores(t *testing.T) {
 		all.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := m.compute(ctx, 1e6, sim.KernelCPU, 1, time.Now()); err == nil || m.cores.demand != 0 {
-			t.Errorf("after a timeout: error %v, %v cores in use", err, m.cores.demand)
+		if err := m.compute(ctx, 1e6, sim.KernelCPU, 1, time.Now()); err == nil {
+			t.Error("no error after a timeout")
+		}
+		began = time.Now()
+		err := m.compute(t.Context(), 200, sim.KernelCPU, 1, began)
+		if err != nil || time.Since(began) > 101*time.Millisecond {
+			t.Errorf("the core is still in use: work of 100 ms took %v: %v", time.Since(began), err)
 		}
 	})
 }
