@@ -24,8 +24,9 @@ type Node struct {
 	Cores        float64              `json:"cores,omitempty"` // its cores or CPU quota; 0: not known
 	Labels       api.Labels           `json:"labels,omitzero"`
 	Running      int                  `json:"running"`
-	SlotsTaken   float64              `json:"slots_taken"` // by running calls, of which each takes what it computes
-	ByUse        bool                 `json:"by_use"`      // memory and slots are usage-based; otherwise as declared
+	SlotsTaken   float64              `json:"slots_taken"`       // by running calls, of which each takes what it computes
+	ByUse        bool                 `json:"by_use"`            // memory and slots are usage-based; otherwise as declared
+	Express      bool                 `json:"express,omitempty"` // it takes express calls
 	MemMB        int                  `json:"mem_mb"`
 	MemUsedMB    int                  `json:"mem_used_mb"`
 	PromisedMB   int                  `json:"promised_mb"`            // memory that the functions of running calls declare

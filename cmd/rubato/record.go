@@ -168,7 +168,7 @@ func (r *recording) begin(ctx context.Context, zones []string) error {
 			}
 			l := scenario.RecordNode{Name: n.Name, Zone: name, Slots: n.Slots, MemoryMB: n.MemMB, CacheBytes: n.CacheMax,
 				LinkMbps: n.LinkMbps, Class: n.Class, Labels: n.Labels, PricePerHour: n.PricePerH, EnergyClass: n.EnergyClass,
-				MeasuredMbps: n.MeasuredMbps, Cores: n.Cores, ByUse: n.ByUse}
+				MeasuredMbps: n.MeasuredMbps, Cores: n.Cores, ByUse: n.ByUse, Express: n.Express}
 			if err := r.w.Write(scenario.RecordLine{Node: &l}); err != nil {
 				return err
 			}

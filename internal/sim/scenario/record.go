@@ -70,6 +70,7 @@ type RecordNode struct {
 	MeasuredMbps float64 `json:"measured_mbps,omitempty"`
 	Cores        float64 `json:"cores,omitempty"` // or its CPU quota; 0: not known
 	ByUse        bool    `json:"by_use,omitempty"`
+	Express      bool    `json:"express,omitempty"`
 
 	Labels       api.Labels `json:"labels,omitzero"`
 	PricePerHour float64    `json:"price_per_hour,omitempty"`

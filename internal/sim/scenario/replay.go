@@ -113,7 +113,7 @@ func (s *Scenario) addNode(n *RecordNode, speed float64, rtt Duration) {
 		Count: 1, Class: n.Class, Slots: n.Slots, MemoryMB: n.MemoryMB, LinkMbps: n.LinkMbps, StoreRTT: rtt,
 		Speed: map[string]float64{"cpu": speed, "memory": speed, "io": speed}, Price: n.PricePerHour, Energy: n.EnergyClass,
 		Arch: n.Labels.Arch, Accelerator: n.Labels.Accelerator, Tags: n.Labels.Tags,
-		Cores: n.sharedCores(), ByUse: n.ByUse,
+		Cores: n.sharedCores(), ByUse: n.ByUse, Express: new(n.Express),
 	}
 	if n.LinkMbps == 0 && n.MeasuredMbps > 0 {
 		g.LinkMbps, g.Hidden = n.MeasuredMbps, []string{"link_mbps"}

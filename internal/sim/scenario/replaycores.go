@@ -5,9 +5,9 @@ import (
 	"github.com/rubato-faas/rubato/internal/sim"
 )
 
-// sharedCores returns the node's cores if its slots compete for them, and otherwise 0.
+// sharedCores returns the node's cores if its calls can compete for them, and otherwise 0.
 func (n *RecordNode) sharedCores() float64 {
-	if n.Cores >= float64(n.Slots) {
+	if n.Cores >= float64(n.Slots) && !n.Express { // express calls exceed the slots
 		return 0
 	}
 	return n.Cores
