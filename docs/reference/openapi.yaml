@@ -4151,6 +4151,7 @@ components:
           enum: [warm, prepared, cold]
           description: While the call runs, the expected start type.
         delayed: {type: boolean, description: It waited for a better node.}
+        express: {type: boolean, description: It ran beside longer calls.}
         forwarded: {type: string, description: The zone that it was forwarded to.}
         from: {type: string, description: The zone that it came from.}
         fetch_ms: {type: number}
@@ -4287,6 +4288,7 @@ components:
         stream: {$ref: '#/components/schemas/Stream'}
         hindsight: {$ref: '#/components/schemas/Hindsight'}
         hedge: {$ref: '#/components/schemas/Hedge'}
+        express: {type: boolean, description: 'It ran beside much longer calls, which held all slots of its node.'}
     Input:
       description: An input or a hint of a call. The key is hashed.
       type: object
@@ -4499,6 +4501,7 @@ components:
         cpu_used: {type: number, description: Share of the time in which its host's cores are busy. Missing if unknown.}
         cpu_pressure: {type: number, description: Share of the time in which tasks of its host wait for a core.}
         by_use: {type: boolean, description: Usage-based accounting is on.}
+        express: {type: boolean, description: It runs short calls beside long ones that hold all slots.}
         limit_accelerator: {type: boolean, description: Functions that need an accelerator count as declared.}
         mem_mb: {type: integer}
         mem_used_mb: {type: integer}
@@ -4861,6 +4864,7 @@ components:
         ShadowElsewhere: {type: integer, format: int64}
         Hedged: {type: integer, format: int64}
         HedgeWins: {type: integer, format: int64}
+        Express: {type: integer, format: int64}
         WaitingStopped: {type: integer, format: int64}
         WaitingResumed: {type: integer, format: int64}
         ForestDropped: {type: integer, format: int64}

@@ -15,6 +15,7 @@
  * @property {string} [node]
  * @property {string} [start] warm, prepared or cold
  * @property {boolean} delayed it waited for a better node
+ * @property {boolean} [express] it ran beside longer calls, which held all slots
  * @property {string} [forwarded] the zone that it went to
  * @property {string} [from] the zone that it came from
  * @property {number} starting ms that it fetched its data and started its sandbox
@@ -69,7 +70,7 @@ export function merge(zone, answer) {
       arrived: Date.parse(given.arrived), started: time(given.started), ended: time(given.ended),
       node: given.node, start: given.start, delayed: given.delayed, forwarded: given.forwarded, from: given.from,
       starting: (given.fetch_ms ?? 0) + (given.init_ms ?? 0), late: given.late, async: given.async,
-      code: given.code, message: given.message, status: given.http_status,
+      code: given.code, message: given.message, status: given.http_status, express: given.express,
     });
     zone.calls.set(call.id, call);
     const waited = (call.started ?? now) - call.arrived;
@@ -123,6 +124,7 @@ export function tell(call, ms) {
       (call.start && call.start !== "warm" ? call.model ? ", with a load" : `, ${call.start} start` : "") +
       (call.starting >= 1 ? ` of ${ms(call.starting)}` : ""));
   }
+  if (call.express) words.push("beside longer calls");
   if (call.late) words.push("missed deadline");
   if (failed(call)) words.push(`failed: ${call.status >= 500 ? `HTTP ${call.status}` : call.message || call.code}`);
   return words.join(" · ");
