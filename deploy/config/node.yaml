@@ -37,6 +37,7 @@ node:
   # peers: {listen: ":7091"} # lets the zone's nodes fetch code and inputs from each other
   node:
     slots: 4                # call slots; start with one per core
+    # express: false        # if slots are a limit; otherwise short calls may run beside long ones
     memory_mb: 2048         # for sandboxes
     by_use: true            # usage-based accounting of memory and slots
     cache_bytes: 1073741824 # for input objects

@@ -72,6 +72,7 @@ poolDefaults:
   accelerator: ""
   tags: []
   # A node has a slot for each CPU of its limit, and 75 % of its memory limit for sandboxes.
+  # Short calls may run beside long ones that hold all slots, unless the setting express is false.
   resources:
     limits: {cpu: 2, memory: 4Gi}
   # Limit of the local disk for code, images and cached objects.
