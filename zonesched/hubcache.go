@@ -48,13 +48,15 @@ func (pe *peers) chooseForMiss(now time.Time, c *call, k *policy.Candidate) (bes
 			continue
 		}
 		p := pe.missForecast(now, c, g)
+		p.startMs = max(p.startMs, k.Est.SetupMs)
 		q := pe.quote(now, c, g, &p)
-		startMs := max(k.Est.SetupMs, p.startMs)
-		hereMs := k.StartMs + k.LinkMs + k.EvictMs + startMs + p.warmMs
+		hereMs := k.StartMs + k.LinkMs + k.EvictMs + p.startMs + p.warmMs
 		gainMs := hereMs - q.totalMs - q.congestionMs - q.extraPriceMs(k.PriceMs)
 		reason := record.ForwardMiss
 		// A sandbox there serves more calls than one here: those of other sites, or those after this one's eviction.
-		isWorthWarming := g.senders > 1 || k.EvictMs > 0
+		// And only a response brings the proofs that tell what is warm there.
+		lacksProofs := pe.usesProofs(c, g) && g.proofs.Next(c.inv.Tenant) == 1
+		isWorthWarming := g.senders > 1 || k.EvictMs > 0 || lacksProofs
 		if q.startMs > 0 && gainMs <= forwardGainMs && isWorthWarming && rule.On(rule.WarmHub) {
 			gainMs += q.startMs
 			reason = record.ForwardWarming

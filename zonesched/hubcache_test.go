@@ -90,9 +90,17 @@ func TestWhichFirstCallsGoToAColdHub(t *testing.T) {
 		"budget":          func(s *shop) { s.z.peers.budget.limit = 1 << 30 },
 		"no site":         func(s *shop) { s.z.cfg.Site = "" },
 	} {
-		if got := newShop(t, change).reason(); (got == record.ForwardWarming) != (name == "") || name != "" && got != "" {
+		s := newShop(t, change)
+		s.z.peers.grants["core"].proofs.Apply("t", &wire.Proofs{From: 1, List: []wire.Proof{{ID: 1, Seq: 1}}})
+		if got := s.reason(); (got == record.ForwardWarming) != (name == "") || name != "" && got != "" {
 			t.Errorf("%q: the reason is %q", name, got)
 		}
+	}
+}
+
+func TestALoneSiteAsksItsHubWhatIsWarm(t *testing.T) {
+	if got := newShop(t, func(s *shop) { s.senders = 1 }).reason(); got != record.ForwardWarming {
+		t.Errorf("the reason is %q", got)
 	}
 }
 

@@ -85,7 +85,7 @@ func (d *Decision) explainWhyForwarded(t *text, free bool) {
 		t.say("The function had no idle sandbox here, and zone %s was expected to be faster than a cold start.",
 			d.Forward.Zone)
 	case reason == ForwardWarming:
-		t.say("Neither zone was known to have a sandbox, and one in zone %s will serve more calls.", d.Forward.Zone)
+		t.say("The function had no idle sandbox here. Zone %s may have had none either, but is worth warming.", d.Forward.Zone)
 	case reason == ForwardCold:
 		t.say("The function had no sandbox here, and its calls had been too rare to pay for a cold start.")
 	case reason == ForwardFaster:

@@ -324,3 +324,29 @@ func TestPingsAreFrequentOnlyWhileATrialBlocksCalls(t *testing.T) {
 		}
 	}
 }
+
+func TestADistantThinLinkIsNotWide(t *testing.T) {
+	const rtt = 160 * time.Millisecond
+	for name, c := range map[string]struct {
+		took   [2]time.Duration
+		isWide bool
+	}{
+		"2 Mbit/s":   {[2]time.Duration{rtt + 524*time.Millisecond, rtt + 524*time.Millisecond}, false},
+		"slow start": {[2]time.Duration{4 * rtt, 2 * rtt}, true},
+	} {
+		l, now := New(rtt), time.Unix(1e9, 0)
+		id, _ := l.Ping(now)
+		now = now.Add(rtt)
+		l.Receipt(now, id, 0)
+		for _, took := range c.took {
+			if !l.Survey(now) {
+				t.Fatalf("%s: no survey is due", name)
+			}
+			now = now.Add(took)
+			l.Surveyed(now)
+		}
+		if l.IsWide() != c.isWide || l.Survey(now) {
+			t.Errorf("%s: wide: %v", name, l.IsWide())
+		}
+	}
+}

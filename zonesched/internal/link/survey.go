@@ -15,8 +15,8 @@ const (
 	// A survey that has found a thin link is repeated after surveyPause times its duration, and one without a reply after
 	// surveyRetry.
 	surveyPause, surveyRetry = 600, time.Hour
-	// surveyRounds is the number of round trips that slow start needs for the padding.
-	surveyRounds = 3
+	// slowStartRounds is the number of further round trips that the padding may need on an idle connection.
+	slowStartRounds = 3
 )
 
 // SurveyID is the ID of a padded ping.
@@ -25,6 +25,7 @@ const SurveyID = "survey ping"
 type survey struct {
 	sentAt, nextAt time.Time
 	isWide         bool
+	isRepeated     bool // it follows one that slow start may have delayed
 }
 
 // IsWide reports whether the downlink is known not to be thin.
@@ -40,13 +41,19 @@ func (l *Link) Survey(now time.Time) bool {
 	if l.down.measured() || l.survey.isWide || l.rtt.at.IsZero() || now.Before(l.survey.nextAt) {
 		return false
 	}
-	l.survey = survey{sentAt: now, nextAt: now.Add(surveyRetry)}
+	l.survey.sentAt, l.survey.nextAt = now, now.Add(surveyRetry)
 	return true
 }
 
 // Surveyed takes the receipt of a padded ping.
 func (l *Link) Surveyed(now time.Time) {
-	took := now.Sub(l.survey.sentAt)
-	l.survey.isWide = ms(took)-surveyRounds*l.RTTMs(now) <= mb(wire.PaddingBytes)*widePerMB
-	l.survey.nextAt = now.Add(min(surveyPause*took, surveyRetry))
+	s, rttMs := &l.survey, l.RTTMs(now)
+	took := now.Sub(s.sentAt)
+	lateMs := ms(took) - rttMs - mb(wire.PaddingBytes)*widePerMB
+	s.isWide = lateMs <= 0
+	s.isRepeated = !s.isRepeated && lateMs <= slowStartRounds*rttMs
+	s.nextAt = now
+	if !s.isRepeated {
+		s.nextAt = now.Add(min(surveyPause*took, surveyRetry))
+	}
 }
