@@ -23,3 +23,6 @@ func SlotFor(slots, calls, taken, share int) bool {
 	}
 	return taken < slots*WholeSlot && calls < MaxCalls(slots)
 }
+
+// MaxExpressLoad limits the shares of all calls on a node that takes express calls, in multiples of its slots.
+const MaxExpressLoad = 4

@@ -67,8 +67,8 @@ func (z *Zone) hedge(now time.Time, c *call, out []Action) ([]Action, bool) {
 	best := -1
 	for i := range o.cands {
 		k := &o.cands[i]
-		if n := z.fleet.nodes[k.Node]; k.Free && n != c.run.node && c.fitsFunction() && k.Est.Source != api.SourceNone &&
-			(best < 0 || k.CostMs() < o.cands[best].CostMs()) {
+		if n := z.fleet.nodes[k.Node]; k.Free && !k.AboveSlots && n != c.run.node && c.fitsFunction() &&
+			k.Est.Source != api.SourceNone && (best < 0 || k.CostMs() < o.cands[best].CostMs()) {
 			best = i
 		}
 	}

@@ -96,6 +96,7 @@ func (in *Inspector) openCall(c *call) zoneview.TimelineCall {
 	t.Node = c.run.node.name
 	if d := in.records.At(c.rec); d != nil {
 		t.Start = d.SandboxOn(c.run.node.index).StartType()
+		t.Express = d.Express
 	}
 	return t
 }
@@ -107,7 +108,7 @@ func endedCall(d *record.Decision) zoneview.TimelineCall {
 		Started: truncateMs(d.Started), Ended: truncateMs(d.Arrived.Add(duration(d.TotalMs))), Node: d.Timing.Node,
 		Delayed: d.Kind == api.DecisionDelayed.String(), From: d.From, FetchMs: d.Timing.FetchMs, InitMs: d.Timing.InitMs,
 		RunMs: d.Timing.RunMs, Code: cmp.Or(string(d.Code), "ok"), Message: d.Message, Late: d.Timing.Missed, Async: d.Async,
-		Model: d.Model, HTTPStatus: d.HTTPStatus,
+		Model: d.Model, HTTPStatus: d.HTTPStatus, Express: d.Express,
 	}
 	if d.ExecMs > 0 {
 		t.Start = d.Timing.Start.StartType()

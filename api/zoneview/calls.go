@@ -26,6 +26,7 @@ type TimelineCall struct {
 	Node     string    `json:"node,omitempty"`
 	Start    string    `json:"start,omitempty"` // warm, prepared or cold; as expected while it runs
 	Delayed  bool      `json:"delayed"`
+	Express  bool      `json:"express,omitempty"` // see record.Decision
 	// Forwarded is the zone that it went to, and From the one that it came from.
 	Forwarded string  `json:"forwarded,omitempty"`
 	From      string  `json:"from,omitempty"`

@@ -71,6 +71,8 @@ type Counters struct {
 	Resent uint64
 	// Hedged counts second dispatches of slow calls, HedgeWins those that completed first.
 	Hedged, HedgeWins uint64
+	// Express counts the calls that ran beside longer ones, above their node's slots.
+	Express uint64
 	// How often the circuit breaker stopped waiting for better nodes, and allowed it again.
 	WaitingStopped, WaitingResumed uint64
 	// How often the circuit breaker replaced the forest by averages, and went back to the forest.

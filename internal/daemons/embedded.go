@@ -69,7 +69,8 @@ func DefaultOptions(dir string, log *slog.Logger) Options {
 	o.Global.MergeInterval = 2 * time.Second // short, because there are few zones
 	o.Node.CompileWorkers = 1
 	o.Node.MinIsolation = api.IsolationProcess // its user owns the machine, which may be any container
-	o.Node.Node.Node.ByUse = true              // all its daemons understand it
+	o.Node.Node.Node.Express = true
+	o.Node.Node.Node.ByUse = true // all its daemons understand it
 	// Payloads stay in memory until they are stored. The default of 1 GiB is for a gateway that has the machine to
 	// itself.
 	o.Zone.Gateway.MaxBodyBytes = 256 << 20

@@ -159,6 +159,7 @@ func (m metrics) calls(f *zoned.Stats) {
 	m.counter("rubato_zone_hopeless_total", "Calls rejected because no node could meet their deadline.", f.Hopeless)
 	m.counter("rubato_zone_retries_total", "Calls run again after their node failed.", f.Retries)
 	m.counter("rubato_zone_resent_total", "Messages to nodes that were lost and sent again.", f.Resent)
+	m.counter("rubato_zone_express_total", "Short calls that ran beside longer ones, above the slots.", f.Express)
 	m.counter("rubato_zone_hedged_total", "Slow idempotent calls that were also sent to a second node.", f.Hedged)
 	m.counter("rubato_zone_hedge_wins_total", "Hedged calls that the second node completed first.", f.HedgeWins)
 	m.counter("rubato_zone_prewarmed_total", "Sandboxes started without a call.", f.Prewarmed)

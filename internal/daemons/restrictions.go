@@ -1,12 +1,14 @@
 package daemons
 
 import (
+	"cmp"
 	"net"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/sandbox/process"
 )
 
 // RestrictionsConfig is what the operator allows on a node: see api.Restrictions.
@@ -31,8 +33,11 @@ func defaultRestrictions() RestrictionsConfig {
 // DefaultGVisor is the setting gvisor for untrusted tenants.
 const DefaultGVisor = "runsc"
 
-// Derive sets the defaults for untrusted tenants. The floor is not users, which needs root and excludes images.
+// Derive sets the defaults that depend on other settings. Fewer slots than cores are probably meant as a limit. The floor
+// for untrusted tenants is not users, which needs root and excludes images.
 func (c *NodeConfig) Derive(string) error {
+	n := &c.Node.Node
+	n.Express = !c.UntrustedTenants && float64(n.Slots) >= cmp.Or(n.Cores, process.Cores())
 	if c.UntrustedTenants {
 		c.MinIsolation, c.HostNetwork, c.Wasm, c.Accelerators = api.IsolationNamespaces, false, false, false
 		c.Closed, c.GVisor = api.PrivateRanges(), DefaultGVisor

@@ -298,6 +298,9 @@ func (d *Decision) explainLater(t *text) {
 		t.say("  Predicted time to completion: %.1f ms (80%% interval: %.1f-%.1f ms).",
 			f.Slot.ExpectedMs, f.Slot.LowMs, f.Slot.HighMs)
 	}
+	if d.Express {
+		t.say("All slots of its node were taken, so it ran beside longer calls, and shared their cores.")
+	}
 	if h := d.Hedge; h.Node != "" {
 		won := ""
 		if h.Won {

@@ -106,6 +106,8 @@ type Decision struct {
 	// Cold is the cause of its cold start. Ahead says why its sandbox was started before it came. Both may be empty.
 	Cold  string `json:"cold_cause,omitempty"`
 	Ahead string `json:"started_ahead,omitempty"`
+	// Express: it ran beside much longer calls, which held all slots of its node.
+	Express bool `json:"express,omitempty"`
 	// StalledMs is the part of its cold start that a whole core would have saved.
 	StalledMs float64 `json:"stalled_ms,omitempty"`
 

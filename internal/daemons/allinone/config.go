@@ -53,6 +53,8 @@ type Config struct {
 	MemoryMB int `koanf:"memory_mb" doc:"memory for sandboxes, in MB (default: 75 % of the machine's)"`
 	// ByUse is node.node.by_use of the node. It is off by default, so that files of older releases keep their meaning.
 	ByUse bool `koanf:"by_use" doc:"usage-based accounting of memory and slots; rubato init enables it"`
+	// Express with false turns node.node.express off. Otherwise that has its own default.
+	Express bool `koanf:"express" doc:"run short calls beside long ones, if slots are at least the cores"`
 	// Class and Tags describe the node, see nodeagent.Config.
 	Class string   `koanf:"class" doc:"hardware class of equally fast nodes (default: from CPU, accelerator, quota)"`
 	Tags  []string `koanf:"tags" doc:"labels that functions can require, such as ssd; at most 16"`
@@ -132,8 +134,8 @@ var CredentialFiles = []string{FileCoordinator, FileScheduler, FileNode, FileHub
 func DefaultConfig() Config {
 	c := Config{
 		Zone: "main", Tier: "core", Region: api.DefaultRegion, Roles: []string{RoleScheduler, RoleNode},
-		OnDamage: servers.DamageWait,
-		Log:      daemons.LogConfig{Level: "info", Format: "text"},
+		OnDamage: servers.DamageWait, Express: true,
+		Log: daemons.LogConfig{Level: "info", Format: "text"},
 		Ports: Ports{
 			Ports: servers.DefaultPorts(), Raft: 7081, Gateway: 7070, CoordinatorHTTP: 7080, NodeHTTP: 7090,
 			Peers: peers.DefaultPort,
@@ -259,7 +261,9 @@ func (c *Config) Derive(file string) error {
 			to.Inbox = "_INBOX." + user.Name // the prefix of the replies that this user may read
 		}
 	}
-	return n.Derive(file)
+	err = n.Derive(file)
+	n.Node.Node.Express = n.Node.Node.Express && c.Express
+	return err
 }
 
 // nodePeers returns the listener for other nodes. A machine of a pool learns its address when it connects to NATS.
