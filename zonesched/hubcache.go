@@ -56,7 +56,7 @@ func (pe *peers) chooseForMiss(now time.Time, c *call, k *policy.Candidate) (bes
 		// A sandbox there serves more calls than one here: those of other sites, or those after this one's eviction.
 		// And only a response brings the proofs that tell what is warm there.
 		lacksProofs := pe.usesProofs(c, g) && g.proofs.Next(c.inv.Tenant) == 1
-		isWorthWarming := g.senders > 1 || k.EvictMs > 0 || lacksProofs
+		isWorthWarming := g.senders > 1 || k.FillsMemory || lacksProofs
 		if q.startMs > 0 && gainMs <= forwardGainMs && isWorthWarming && rule.On(rule.WarmHub) {
 			gainMs += q.startMs
 			reason = record.ForwardWarming

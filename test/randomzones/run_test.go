@@ -1,6 +1,7 @@
 package randomzones
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -178,8 +179,12 @@ func otherBuild(program, cache string) (build, error) {
 		return nil, err
 	}
 	cache = filepath.Join(cache, api.SHA256(binary))
+	overbooksGPUs := bytes.Contains(binary, []byte(`yaml:"limit_accelerator"`)) // Only for 0.11.0.
 	return func(ctx context.Context, z workload, c contender, seed uint64) (o outcome, _ error) {
 		text := c.yaml(z)
+		if overbooksGPUs {
+			text = strings.ReplaceAll(text, "accelerator: gpu}", "accelerator: gpu, limit_accelerator: true}")
+		}
 		file := filepath.Join(cache, api.SHA256(fmt.Append(nil, "classes", text, c.policy, seed)))
 		if cached, err := os.ReadFile(file); err == nil && json.Unmarshal(cached, &o) == nil {
 			return o, nil
