@@ -67,4 +67,6 @@ type AuditPage struct {
 	Records []AuditRecord `json:"records"`
 	// Next is AuditQuery.Before for the older records, or empty if there are none.
 	Next string `json:"next,omitempty"`
+	// Off is always empty.
+	Off string `json:"off,omitempty"`
 }

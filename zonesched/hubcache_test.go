@@ -42,7 +42,7 @@ func newShop(t *testing.T, change func(*shop)) *shop {
 				continue
 			case pings[i].Padded:
 				s.after(duration(s.paddingMs))
-				receipt.Padding = []byte{1}
+				receipt.Padding = "x"
 			default:
 				s.after(40 * time.Millisecond)
 			}

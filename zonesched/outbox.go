@@ -83,7 +83,7 @@ func (z *Zone) receipt(now time.Time, r *wire.Receipt, out []Action) []Action {
 	g := z.peers.grants[r.From]
 	switch {
 	case g == nil:
-	case len(r.Padding) > 0:
+	case r.Padding != "":
 		g.link.Surveyed(now)
 	default:
 		g.link.Receipt(now, r.ID, r.ClockUs)

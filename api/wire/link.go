@@ -19,7 +19,7 @@ type Receipt struct {
 	// ClockUs is the sender's time in Unix microseconds. Only differences count, so clocks need not agree.
 	ClockUs int64 `msgpack:"cl"`
 	// Padding is random, since links compress.
-	Padding []byte `msgpack:"p,omitempty"`
+	Padding string `msgpack:"p,omitempty"`
 }
 
 // StreamUse tells a zone's leader that one of its gateways has moved a chunk to or from another zone.

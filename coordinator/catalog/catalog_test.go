@@ -222,7 +222,7 @@ func TestUnreadableCommandChangesNothing(t *testing.T) {
 func TestVersions(t *testing.T) {
 	newest := function("t", "f")
 	newest.Runtime, newest.Web, newest.Batching = api.RuntimeProcess, &api.Web{}, true
-	command, err := EncodeCommand(Command{Kind: PutFunction, Function: newest, EagerIfNew: true, Target: 7})
+	command, err := EncodeCommand(Command{Kind: PutFunction, Function: newest, Marks: []string{"anywhere"}, Target: 7})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3728,6 +3728,7 @@ components:
       properties:
         records: {type: array, items: {$ref: '#/components/schemas/AuditRecord'}}
         next: {type: string, description: The `before` of the next page. The last page has none.}
+        'off': {type: string, deprecated: true, description: Never sent.}
     AuditRecord:
       description: A change. Its time and its revision identify it.
       type: object

@@ -102,7 +102,7 @@ func (s *shard) lead(epoch api.Epoch) {
 	s.step(&zonesched.Event{Kind: zonesched.EvLead, Epoch: epoch})
 }
 
-var padding = make([]byte, wire.PaddingBytes)
+var padding = string(make([]byte, wire.PaddingBytes))
 
 func (s *shard) sendFunctions() {
 	limits := map[string]int{}

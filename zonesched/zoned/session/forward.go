@@ -129,8 +129,9 @@ func (e *env) sendReceipt(p *wire.Ping) {
 	}
 	r := &wire.Receipt{From: e.Zone, ID: p.ID, ClockUs: time.Now().UnixMicro()}
 	if p.Padded {
-		r.Padding = make([]byte, wire.PaddingBytes)
-		_, _ = rand.Read(r.Padding) // it never fails
+		padding := make([]byte, wire.PaddingBytes)
+		_, _ = rand.Read(padding) // it never fails
+		r.Padding = string(padding)
 	}
 	e.Conn.Send(wire.SubjectReceipts(p.From), r)
 }
