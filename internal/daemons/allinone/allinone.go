@@ -109,6 +109,9 @@ func Run(ctx context.Context, cfg Config, log *slog.Logger) (err error) {
 	for _, store := range []*daemons.StoreConfig{&cfg.Coordinator.Store, &cfg.Scheduler.Store, &cfg.Node.Store} {
 		store.Disks, store.Credentials = disks, fleet.credentials
 	}
+	if !cfg.Express { // also in a file from --print-config, which has the derived setting
+		cfg.Node.Node.Node.Express = false
+	}
 	defer tasks.Background(context.WithoutCancel(ctx), fleet.run)() // the parts need the link while they drain
 	parts := cfg.parts(log, fleet)
 	state.parts.Store(&parts)

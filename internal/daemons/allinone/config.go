@@ -261,9 +261,7 @@ func (c *Config) Derive(file string) error {
 			to.Inbox = "_INBOX." + user.Name // the prefix of the replies that this user may read
 		}
 	}
-	err = n.Derive(file)
-	n.Node.Node.Express = n.Node.Node.Express && c.Express
-	return err
+	return n.Derive(file)
 }
 
 // nodePeers returns the listener for other nodes. A machine of a pool learns its address when it connects to NATS.
