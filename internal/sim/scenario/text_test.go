@@ -30,14 +30,11 @@ func TestReadCSVAsPeopleSaveIt(t *testing.T) {
 		"byte-order mark":            "\ufeff" + plain,
 		"UTF-16":                     wideText(binary.LittleEndian, true, plain),
 		"UTF-16, big-endian":         wideText(binary.BigEndian, true, plain),
-		"UTF-16, no mark":            wideText(binary.LittleEndian, false, plain),
-		"big-endian, none":           wideText(binary.BigEndian, false, plain),
 		"semicolons":                 semicolons,
 		"semicolons, decimal points": strings.ReplaceAll(plain, ",", ";"),
 		"tabs":                       strings.ReplaceAll(plain, ",", "\t"),
 		"sep=":                       "sep=;\r\n" + semicolons,
 		"Windows' lines":             strings.ReplaceAll(plain, "\n", "\r\n"),
-		"old lines":                  strings.ReplaceAll(plain, "\n", "\r"),
 		"spaces":                     strings.ReplaceAll(plain, ",", " , "),
 		"other spaces":               strings.ReplaceAll(plain, "resize", "\u00a0resize\t"),
 		"quotes":                     strings.ReplaceAll(plain, "resize", `"resize"`),
@@ -62,6 +59,9 @@ func TestReadCSVAsPeopleSaveIt(t *testing.T) {
 // Errors name the cause and the position.
 func TestReadCSVNamesTheCause(t *testing.T) {
 	for text, want := range map[string]string{
+		wideText(binary.LittleEndian, false, "at_ms,function,exec_ms\n1,a,1\n"): "not UTF-8 with line feeds",
+		"at_ms,function,exec_ms\r1,a,1\r":                                       "not UTF-8 with line feeds",
+
 		"at_ms,function,exec_ms\n":                     "no calls below it",
 		"at_ms,function,exec_ms\n1,gr\xf6\xdfe,1\n":    `row 2, column function: "gr\xf6\xdfe" is no UTF-8 text`,
 		"at_ms,function,exec_ms\n\n\n1, ,1\n":          "row 4, column function is empty",

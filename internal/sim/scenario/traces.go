@@ -295,6 +295,9 @@ func newTable(name string, r io.Reader, need ...string) (*table, error) {
 			}
 		}
 	}
+	if strings.ContainsAny(strings.Join(t.head, ""), "\x00\r") {
+		return nil, fmt.Errorf("%w: %s: not UTF-8 with line feeds: save the file as that", api.ErrInvalid, name)
+	}
 	for _, n := range need {
 		if _, ok := t.cols[n]; !ok {
 			return nil, fmt.Errorf("%w: %s: no column %s in the header %.200q: want a first line that names %s",
