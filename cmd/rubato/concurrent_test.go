@@ -232,20 +232,18 @@ func TestADeploymentKeepsSettingsThatItsSenderDoesNotKnow(t *testing.T) {
 	for _, c := range []struct {
 		version, fields string
 		calls           int
-		warns           bool
 	}{
 		{version: "4", calls: 1},
 		{version: "4", fields: `, "calls": []`},
 		{version: "5"},
 		{version: "99"},
-		{warns: true}, // 0.5.0 removes it so, and 0.4.0 without knowing
+		{},
 	} {
 		r.rubato("deploy", "f", function, "--no-check", "--calls", "f", "--no-sketch")
 		body := fmt.Sprintf(`{"runtime": %q, "artifact": %q%s}`, f.Runtime, f.Artifact, c.fields)
 		status, response := r.send("PUT", "/v1/functions/f", body, "X-Settings-Version", c.version)
 		got, _ := r.Function(t.Context(), "f")
-		if status != http.StatusOK || len(got.Calls) != c.calls || got.NoSketch ||
-			strings.Contains(response, "removed the settings: calls.") != c.warns {
+		if status != http.StatusOK || len(got.Calls) != c.calls || got.NoSketch {
 			t.Errorf("%+v: %d %s; calls %v, no_sketch %v", c, status, response, got.Calls, got.NoSketch)
 		}
 	}

@@ -44,7 +44,7 @@ zones:
 `, "scenarios", "tiny.yaml")
 	experiments := func(out string) map[string]string {
 		t.Helper()
-		args := []string{"sim", "experiments", filepath.Join(dir, "plans", "plan.yaml"), "--out", filepath.Join(dir, out),
+		args := []string{"lab", "experiments", filepath.Join(dir, "plans", "plan.yaml"), "--out", filepath.Join(dir, out),
 			"--cache", filepath.Join(dir, "cache")}
 		var said strings.Builder
 		if code := run(
@@ -93,7 +93,7 @@ func TestFederateComparesModels(t *testing.T) {
 		zones[fmt.Sprint(zone, ".csv")] = csv.String()
 	}
 	writeSources(t, dir, zones)
-	out, _ := runAt(t, "", "bench federate --rows 100 -o json --data "+dir)
+	out, _ := runAt(t, "", "lab federate --rows 100 -o json --data "+dir)
 	for _, name := range []string{"pool.rmse", "poisoned.rmse", "new_zone.rmse"} {
 		if !json.Valid([]byte(out)) || !strings.Contains(out, `"name": "`+name+`"`) {
 			t.Fatalf("no %s in %s", name, out)

@@ -288,9 +288,9 @@ func nextTicks(s *client.Schedule) string {
 		return fmt.Sprintf("It is paused. To resume it: rubato schedule resume %s\n", s.Name)
 	}
 	var text strings.Builder
-	text.WriteString(fmt.Sprintf("Next ticks (%s):\n", cmp.Or(s.TimeZone, "UTC")))
+	fmt.Fprintf(&text, "Next ticks (%s):\n", cmp.Or(s.TimeZone, "UTC"))
 	for _, t := range s.Next {
-		text.WriteString(fmt.Sprintf("  %s %s\n", t.Format("Mon"), tickTime(t)))
+		fmt.Fprintf(&text, "  %s %s\n", t.Format("Mon"), tickTime(t))
 	}
 	return text.String()
 }

@@ -234,7 +234,7 @@ func isJSON(ts *testscript.TestScript, _ bool, _ []string) {
 
 // silent lists the commands without -o, because they print raw bytes, instructions or nothing.
 var silent = []string{
-	"rubato lab experiments", "rubato sim experiments", "rubato up", "rubato get", "rubato delete", "rubato rm",
+	"rubato lab experiments", "rubato up", "rubato get", "rubato delete", "rubato rm",
 	"rubato cancel", "rubato flush", "rubato global", "rubato zone", "rubato node",
 	"rubato site", "rubato site cut", "rubato site heal", "rubato init", "rubato init add", "rubato init move",
 	"rubato init renew", "rubato init kubernetes", "rubato dev", "rubato import",

@@ -12,8 +12,8 @@ import (
 func TestTenantMustBeThatOfTheToken(t *testing.T) {
 	const user, operator = `{"tenant": "main"}`, `{"tenant": "main", "operator": true}`
 	for _, c := range []struct {
-		line, env, identity, functions, stderr string
-		code                                   int
+		line, env, identity, stderr string
+		code                        int
 	}{
 		{line: "delete f --tenant main", env: "lab", identity: user},
 		{line: "delete f --tenant lab", identity: operator, stderr: "belongs to the tenant main", code: 2},
@@ -23,13 +23,10 @@ func TestTenantMustBeThatOfTheToken(t *testing.T) {
 		{line: "tail -n 1 --tenant lab", identity: user, stderr: "belongs to the tenant main", code: 2},
 		{line: "delete f --tenant lab", identity: "broken", stderr: "/v1/identity", code: 1},
 		{line: "delete f", env: "lab", identity: "broken"},
-		// A gateway of 0.5.0.
-		{line: "delete f --tenant lab", functions: "[" + user + "]", stderr: "belongs to the tenant main", code: 2},
-		{line: "delete f --tenant lab", functions: "[]", stderr: "cannot confirm --tenant lab"},
 	} {
 		var acted atomic.Bool
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			body, isLookup := map[string]string{"/v1/identity": c.identity, "/v1/functions": c.functions}[r.URL.Path]
+			body, isLookup := map[string]string{"/v1/identity": c.identity}[r.URL.Path]
 			if !isLookup {
 				acted.Store(true)
 				body = `{"next": 2, "decisions": [{"id": "a"}]}`

@@ -113,7 +113,7 @@ func Page(rng *rand.Rand) string {
 	var s strings.Builder
 	s.WriteString("orders\n")
 	for i := range 10 + rng.IntN(20) {
-		s.WriteString(fmt.Sprintf("item %d\t%d\n", i, rng.IntN(1000)))
+		fmt.Fprintf(&s, "item %d\t%d\n", i, rng.IntN(1000))
 	}
 	return s.String()
 }

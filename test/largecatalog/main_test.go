@@ -22,8 +22,6 @@ import (
 
 var (
 	sizes        = flag.String("sizes", "300", "numbers of functions, in ascending order and separated by commas")
-	upgradeSize  = flag.Int("upgrade-size", 300, "number of functions for the upgrade")
-	upgradeFull  = flag.Bool("upgrade-full", true, "fill the catalog for the upgrade, and test the limit on versions")
 	programFlag  = flag.String("program", "", "the program rubato to test; by default it is built")
 	without      = flag.String("without", "", "phases to leave out, separated by commas")
 	parentDir    = flag.String("dir", "/var/tmp", "directory on a real disk, for data and logs")

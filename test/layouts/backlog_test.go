@@ -35,7 +35,7 @@ func TestBacklogOfASiteGetsNoCallerRejected(t *testing.T) {
 	c.start()
 	shop := c.addShop("shop")
 	hub.kill() // for the first site's port
-	hub.launch("--by_use=false", "--min_isolation=process")
+	hub.launch("--by_use=false", "--node.min_isolation=process")
 	c.start()
 	hub.see("nodes", "live")
 	c.write("code/handler.py", reportingHandler)

@@ -154,7 +154,7 @@ func newLinkedShop(t *testing.T, slots int) *linkedShop {
 		shop.program = progtest.Release(t, *siteRelease)
 	}
 	hub.kill() // for the first site's port
-	hub.launch("--slots=16", "--min_isolation=process")
+	hub.launch("--slots=16", "--node.min_isolation=process")
 	shop.launch("--by_use=false", fmt.Sprint("--slots=", slots)) // otherwise calls that sleep would not fill it
 	c.start()
 	hub.see("nodes", "live")

@@ -17,4 +17,6 @@ func Decode(content []byte) []byte {
 }
 
 // NewReader is Decode for a stream.
-func NewReader(r io.Reader) io.Reader { return transform.NewReader(r, unicode.BOMOverride(transform.Nop)) }
+func NewReader(r io.Reader) io.Reader {
+	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
+}
