@@ -90,6 +90,9 @@ type Decision struct {
 	Priority     uint8     `json:"priority,omitempty"`
 	Affinity     uint64    `json:"affinity,string,omitempty"`
 	Async        bool      `json:"async,omitempty"`
+	// BacklogMs is the time from the acceptance of an asynchronous call to Arrived: its wait on disk, and its earlier
+	// attempts with their backoffs. No policy reads it.
+	BacklogMs float64 `json:"backlog_ms,omitempty"`
 	// S3 is the function's store. Hints are the objects there that the request names. Those with 0 bytes did not count
 	// for the placement: their known or assumed size is too small for the cache.
 	S3    string  `json:"s3,omitempty"`
