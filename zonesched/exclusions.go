@@ -30,6 +30,8 @@ func (c *call) exclusion(now time.Time, n *node, also checks) record.Reason {
 		return record.Unfit
 	case n.spec.memMB < f.leastMB():
 		return record.TooSmall
+	case also&ifPaused != 0 && n.health.draining:
+		return record.Drained
 	case also&ifPaused != 0 && !n.health.usable(now):
 		return record.Paused
 	case n.health.diskFailed && f.avoidsDisk(n) && f.home() != n && !n.sandbox(f.h).hasIdle():

@@ -18,11 +18,11 @@ func TestDecisionCountsExcludedNodes(t *testing.T) {
 	nodes[4].health.leaving = true
 	w.arrive(api.Invocation{FailedOn: []string{"n3"}})
 	want := record.Exclusions{
-		{Reason: record.Paused, Nodes: 2}, {Reason: record.DiskFailed, Nodes: 1},
-		{Reason: record.FailedBefore, Nodes: 1}, {Reason: record.Leaving, Nodes: 1},
+		{Reason: record.Paused, Nodes: 2, First: "n0"}, {Reason: record.DiskFailed, Nodes: 1, First: "n2"},
+		{Reason: record.FailedBefore, Nodes: 1, First: "n3"}, {Reason: record.Leaving, Nodes: 1, First: "n4"},
 	}
 	if d, _ := w.view().Decision("c"); !slices.Equal(d.Excluded, want) || w.in["c"] != "n5/1" {
 		t.Errorf("it runs in %q, and has excluded %v", w.in["c"], d.Excluded)
 	}
-	w.explains("c", "Excluded nodes: 1. Each has a failed disk.")
+	w.explains("c", "Excluded: n2 has a failed disk.")
 }

@@ -104,7 +104,7 @@ func (pk *picker) pickOne(now time.Time, n *node, box *sandboxes) {
 	}
 	n.stamp = pk.stamp
 	why := pk.call.exclusion(now, n, ifPaused)
-	pk.excluded.Add(why)
+	pk.excluded.Add(n.name, why)
 	if why == "" {
 		pk.nodes = append(pk.nodes, picked{n: n, box: box})
 	}

@@ -283,6 +283,9 @@ func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
 			fits = true
 		}
 	}
+	if !fits && fl.allDrained() {
+		return api.CodeUnavailable, "no node in service in zone " + fl.cfg.Zone + ": all nodes are drained"
+	}
 	if why := fl.whyForbidden(f); why != "" && !fits {
 		return api.CodeUnavailable, fmt.Sprintf("no node in service in zone %s allows function %s: %s",
 			fl.cfg.Zone, f.spec.Name, why)
@@ -312,6 +315,12 @@ func (fl *fleet) whyUnplaceable(f *function) (api.Code, string) {
 	return api.CodeUnavailable, fmt.Sprintf(
 		"function %s needs %s: no node in service in zone %s offers that", f.spec.Name, needs, fl.cfg.Zone,
 	)
+}
+
+// allDrained reports whether the zone has live nodes, and all of them are drained.
+func (fl *fleet) allDrained() bool {
+	return !slices.ContainsFunc(fl.nodes, func(n *node) bool { return n.health.live && !n.health.draining }) &&
+		slices.ContainsFunc(fl.nodes, func(n *node) bool { return n.health.live })
 }
 
 // hasSeenNodeFor reports whether a node that can run f has reported within nodeRetention, in service or not.

@@ -754,7 +754,8 @@ paths:
         - name: search
           in: query
           description: >-
-            Only functions whose TENANT/NAME or model contains this text, in any case.
+            Only functions whose TENANT/NAME or model contains this text, in any case. The prefix
+            `default/` counts only if the text has a slash.
           schema: {type: string}
         - name: app
           in: query
@@ -1234,6 +1235,40 @@ paths:
         '204': {description: Removed.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such function.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/queue:
+    get:
+      operationId: listQueue
+      tags: [Calls]
+      summary: List a zone's unfinished asynchronous calls
+      parameters:
+        - {name: function, in: query, description: Only those of this function., schema: {type: string}}
+        - {name: after, in: query, description: The value of `next` in the previous page., schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+        - $ref: '#/components/parameters/Zone'
+      responses:
+        '200':
+          description: A page, oldest first.
+          content: {application/json: {schema: {$ref: '#/components/schemas/QueuePage'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: cancelQueue
+      tags: [Calls]
+      summary: Cancel all unfinished asynchronous calls of a function in a zone
+      description: >-
+        None of them starts after the response, and running ones are stopped. They leave no dead letters.
+        Later calls are not affected. The removal continues in the background, until `canceling` in the list is 0.
+      parameters:
+        - {name: function, in: query, required: true, schema: {type: string}}
+        - $ref: '#/components/parameters/Zone'
+      responses:
+        '200':
+          description: The first page of the function's calls.
+          content: {application/json: {schema: {$ref: '#/components/schemas/QueuePage'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: 'No such function, and no calls of it.'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/dead-letters:
@@ -3061,6 +3096,7 @@ components:
         [queue_ms, delay_ms, fetch_ms, init_ms, net_ms, run_ms, fetched_bytes, zone, node, model_version, version,
          missed]
       properties:
+        backlog_ms: {type: number, description: From the acceptance of an asynchronous call to its last attempt.}
         queue_ms: {type: number, description: Waiting for a free slot.}
         delay_ms: {type: number, description: Waiting for a better node.}
         fetch_ms: {type: number, description: 'Fetching inputs, and S3 downloads of a call with hints.'}
@@ -3476,6 +3512,25 @@ components:
         response: {type: string, description: The first 4 KiB of what the function returned last.}
         payload_bytes: {type: integer}
         inputs: {type: array, items: {type: string}, description: Keys of input objects.}
+    QueuePage:
+      type: object
+      required: [calls, total, canceling]
+      properties:
+        calls: {type: array, items: {$ref: '#/components/schemas/QueuedCall'}}
+        next: {type: string, description: The value of `after` for the next page. Absent on the last one.}
+        total: {type: integer, description: Matching calls in all pages.}
+        canceling: {type: integer, description: Those of them that a bulk cancellation has yet to remove.}
+        incomplete: {type: boolean, description: 'A new leader is still reading the queue, so calls may be missing.'}
+    QueuedCall:
+      type: object
+      required: [id, function, state, accepted_ms, retries]
+      properties:
+        id: {type: string}
+        function: {type: string}
+        state: {type: string, enum: [waiting, delayed, running, finishing, canceling]}
+        accepted_ms: {type: integer, format: int64, description: Unix time.}
+        retries: {type: integer, description: Attempts that the function has failed.}
+        due_ms: {type: integer, format: int64, description: Unix time at which the backoff of a delayed call ends.}
     DeadLetterPage:
       type: object
       required: [dead_letters]
@@ -4196,6 +4251,23 @@ components:
           required: [words]
           properties:
             words: {type: string, description: The text that `rubato explain` prints.}
+            summary:
+              type: object
+              description: The short form that the dashboard shows. Gateways of 0.11.0 omit it.
+              required: [headline]
+              properties:
+                headline: {type: string, description: 'Why the call waited, and how it ended.'}
+                exclusions: {type: array, items: {type: string}, description: '`excluded_nodes` in words.'}
+                phases:
+                  type: array
+                  description: The parts of the call's time, in order.
+                  items:
+                    type: object
+                    required: [kind, name, ms]
+                    properties:
+                      kind: {type: string, description: 'wait, start, run or net.'}
+                      name: {type: string}
+                      ms: {type: number}
     Decision:
       description: The scheduling decision about a call. A delay is kept, although a later decision dispatched the call.
       type: object
@@ -4208,6 +4280,7 @@ components:
         function: {type: string, description: '`TENANT/NAME`.'}
         caller: {type: string, description: 'The calling tenant, if it is not the function''s. Only for models.'}
         parent: {$ref: '#/components/schemas/Parent'}
+        backlog_ms: {type: number, description: From the acceptance of an asynchronous call to `arrived`.}
         newest_first: {type: boolean, description: 'It went before older calls, since callers were giving up.'}
         model: {type: string, description: The model that the function stands for.}
         version: {type: integer, format: int64}
@@ -4255,8 +4328,11 @@ components:
             properties:
               reason:
                 type: string
-                description: labels, too_small, paused, disk_failed, avoided, failed_before, leaving, headroom or own_callers.
+                description: >-
+                  labels, too_small, drained, paused, disk_failed, avoided, failed_before, leaving,
+                  headroom or own_callers.
               nodes: {type: integer}
+              first: {type: string, description: The name of the first of these nodes.}
         any_node: {type: boolean, description: 'It could use those nodes, since it risked a rejection.'}
         guarded: {type: boolean, description: The circuit breaker had stopped delays.}
         share: {type: number, description: Fraction of calls that the policy decides; below 1 in canary mode.}

@@ -16,6 +16,8 @@ import (
 type Explanation struct {
 	record.Decision
 	Words string `json:"words"`
+	// Summary is set by Client.Explain, not by the leader.
+	Summary record.Summary `json:"summary,omitzero"`
 }
 
 // Tail is a page of the latest decisions.

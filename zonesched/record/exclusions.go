@@ -2,6 +2,7 @@ package record
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 )
 
@@ -12,6 +13,7 @@ type Reason string
 const (
 	Unfit        Reason = "labels"
 	TooSmall     Reason = "too_small"
+	Drained      Reason = "drained"
 	Paused       Reason = "paused"
 	DiskFailed   Reason = "disk_failed"
 	Avoided      Reason = "avoided"
@@ -24,7 +26,8 @@ const (
 var reasonTexts = map[Reason]string{
 	Unfit:        "lacks a label or runtime that the function needs",
 	TooSmall:     "has less memory than the function",
-	Paused:       "is drained, silent, in quarantine or kept for a large call",
+	Drained:      "is drained",
+	Paused:       "is unavailable, for example silent, in quarantine or kept for a large call",
 	DiskFailed:   "has a failed disk",
 	Avoided:      "is avoided by the function",
 	FailedBefore: "has failed this call before",
@@ -37,13 +40,26 @@ var reasonTexts = map[Reason]string{
 type Exclusion struct {
 	Reason Reason `json:"reason"`
 	Nodes  int    `json:"nodes"`
+	First  string `json:"first,omitempty"` // name of the first of them
+}
+
+// String describes the nodes and their reason.
+func (e Exclusion) String() string {
+	why := cmp.Or(reasonTexts[e.Reason], "has the reason "+string(e.Reason))
+	switch {
+	case e.First == "":
+		return fmt.Sprintf("Excluded nodes: %d. Each %s.", e.Nodes, why)
+	case e.Nodes == 1:
+		return fmt.Sprintf("Excluded: %s %s.", e.First, why)
+	}
+	return fmt.Sprintf("Excluded: %s and %d more. Each %s.", e.First, e.Nodes-1, why)
 }
 
 // Exclusions has each reason at most once.
 type Exclusions []Exclusion
 
 // Add counts a node, unless its reason is empty.
-func (all *Exclusions) Add(why Reason) {
+func (all *Exclusions) Add(node string, why Reason) {
 	if why == "" {
 		return
 	}
@@ -51,11 +67,11 @@ func (all *Exclusions) Add(why Reason) {
 		(*all)[i].Nodes++
 		return
 	}
-	*all = append(*all, Exclusion{why, 1})
+	*all = append(*all, Exclusion{why, 1, node})
 }
 
 func (all Exclusions) explain(t *text) {
 	for _, e := range all {
-		t.say("  Excluded nodes: %d. Each %s.", e.Nodes, cmp.Or(reasonTexts[e.Reason], "has the reason "+string(e.Reason)))
+		t.say("  %s", e)
 	}
 }

@@ -28,9 +28,7 @@ func (d *Decision) Explain() string {
 		t.say("Call %s of the model %s. Policy: %s.", d.ID, d.Model, d.Policy)
 	}
 	d = d.forText()
-	if !d.explainLimit(t) {
-		d.explainChoice(t)
-	}
+	d.explainWait(t)
 	d.explainOthers(t)
 	d.Excluded.explain(t)
 	d.explainSkipped(t)
@@ -76,6 +74,19 @@ func (d *Decision) term(function, model string) string {
 		return model
 	}
 	return function
+}
+
+// explainWait says why the call has waited, or why it has not.
+func (d *Decision) explainWait(t *text) {
+	complete := d.explainLimit(t)
+	if d.BacklogMs >= 1000 {
+		t.say("Since its acceptance, it has spent %.1f s in the backlog.", d.BacklogMs/1000)
+	} else if d.BacklogMs >= 1 {
+		t.say("Since its acceptance, it has spent %.1f ms in the backlog.", d.BacklogMs)
+	}
+	if !complete {
+		d.explainChoice(t)
+	}
 }
 
 // explainChoice says what was decided and why.
@@ -127,7 +138,7 @@ func (d *Decision) explainChoice(t *text) {
 		t.say("%s. It was queued for %s, ready in %.1f ms.", cause, best, best.StartMs)
 	case best != nil:
 		start := "It ran immediately"
-		if d.Limit.Reached {
+		if d.Limit.Reached || d.BacklogMs >= 1 {
 			start = "Then it ran"
 		}
 		t.say("%s: %s.", start, why(d.Clause))
@@ -220,6 +231,11 @@ func (d *Decision) explainRequest(t *text) {
 	if d.Sketch != nil && d.RunMs > 0 && d.KeySavesMs == 0 {
 		t.say("Predicted run time for this route and these arguments: %.1f ms.", d.RunMs)
 	}
+	d.explainKey(t)
+}
+
+// explainKey says what the state of the call's affinity key meant for its sandbox.
+func (d *Decision) explainKey(t *text) {
 	k := d.at(d.Best)
 	if d.Freed.By != "" {
 		k = &d.Freed.Slot
@@ -329,6 +345,9 @@ func (d *Decision) explainEnd(t *text) {
 	t.say("It %s after %.1f ms%s.", how, d.TotalMs, missed)
 	t.say("  Phases: queue %.1f ms, delay %.1f ms, fetch %.1f ms, %s %.1f ms, run %.1f ms.",
 		m.QueueMs, m.DelayMs, m.FetchMs, d.term("init", "load"), m.InitMs, m.RunMs)
+	if d.BacklogMs >= 1 {
+		t.say("  Total since its acceptance: %.1f ms, with %.1f ms in the backlog.", d.BacklogMs+d.TotalMs, d.BacklogMs)
+	}
 	if d.StalledMs >= 1 {
 		t.say("  The start waited %.1f ms for a core.", d.StalledMs)
 	}

@@ -46,6 +46,9 @@ func CandidateOf(node string, k *policy.Candidate, costMs float64) Candidate {
 		Sandbox: k.Sandbox.String(), Missing: k.MissingBytes, LacksKey: k.LacksKey, Estimate: k.Est.Source.String(),
 		FirstMs: k.FirstMs, node: k.Node, sandbox: k.Sandbox,
 	}
+	if c.UpperMs > mostBoundMs {
+		c.UpperMs = -1
+	}
 	before, times := k.StartMs+k.LinkMs, math.Exp(interval*math.Min(k.Est.Sigma, mostSpread))
 	c.ExpectedMs, c.LowMs, c.HighMs = before+c.ExecMs, before+c.ExecMs/times, before+c.ExecMs*times
 	return c
@@ -56,6 +59,8 @@ const (
 	interval = 1.2816
 	// mostSpread limits the spread, so that the results are finite.
 	mostSpread = 8
+	// mostBoundMs is an hour. A higher bound comes from too few measurements, and says nothing.
+	mostBoundMs = 3_600_000
 )
 
 // Input is an input or a hint of a recorded call. It has a hash instead of the key, since a key could reveal a
