@@ -61,6 +61,7 @@ func (rc *recorder) describe(d *record.Decision, c *call) {
 	}
 	d.S3, d.Limit, d.Parent = c.fn.spec.S3, c.limited, c.inv.Parent
 	d.Route = c.inv.Route
+	d.BacklogMs = c.inv.BacklogMs
 	d.Home = c.home
 	for _, o := range c.inv.Hints[:min(len(c.inv.Hints), api.MaxInputs)] {
 		hint := record.Input{Hash: api.Hash(o.Key)}

@@ -1279,6 +1279,7 @@ paths:
       parameters:
         - {name: function, in: query, description: Only those of this function., schema: {type: string}}
         - {name: after, in: query, description: Continue after this ID., schema: {type: string}}
+        - {name: total, in: query, description: Also count all pages., schema: {type: boolean}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
       responses:
         '200':
@@ -1351,6 +1352,7 @@ paths:
         - {name: zone, in: path, required: true, description: A zone of the place., schema: {type: string}}
         - {name: function, in: query, description: Only those of this function., schema: {type: string}}
         - {name: after, in: query, description: Continue after this ID., schema: {type: string}}
+        - {name: total, in: query, description: Also count all pages., schema: {type: boolean}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
       responses:
         '200':
@@ -3536,6 +3538,7 @@ components:
       required: [dead_letters]
       properties:
         dead_letters: {type: array, items: {$ref: '#/components/schemas/DeadLetter'}}
+        total: {type: integer, description: 'With `total=true`, the letters of all pages. Absent if 0.'}
         next: {type: string, description: The value of `after` for the next page. Absent on the last one.}
     Alias:
       description: A name for one published version, or a traffic split between two.

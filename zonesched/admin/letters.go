@@ -28,12 +28,15 @@ type LetterQuery struct {
 	Function string `json:"function,omitempty"`
 	After    string `json:"after,omitempty"`
 	Limit    int    `json:"limit,omitempty"`
+	// Total asks for LetterPage.Total, which lists the keys of all of the tenant's letters.
+	Total bool `json:"total,omitempty"`
 }
 
 // LetterPage is one page of dead letters. Next is the ID to continue after, "" on the last page.
 type LetterPage struct {
 	DeadLetters []deadletter.Letter `json:"dead_letters"`
 	Next        string              `json:"next,omitempty"`
+	Total       int                 `json:"total,omitempty"` // of all pages
 }
 
 // Letters are the dead letters of a zone's place. Its leader serves them, so that a site needs no open port.
@@ -98,7 +101,11 @@ type LocalLetters struct {
 // List returns a page.
 func (l LocalLetters) List(ctx context.Context, q LetterQuery) (LetterPage, error) {
 	letters, next, err := l.Store.List(ctx, q.Tenant, q.Function, q.After, q.Limit)
-	return LetterPage{letters, next}, err
+	page := LetterPage{DeadLetters: letters, Next: next}
+	if err == nil && q.Total {
+		page.Total, err = l.Store.Count(ctx, q.Tenant, q.Function)
+	}
+	return page, err
 }
 
 // Get returns one letter.

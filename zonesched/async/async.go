@@ -81,12 +81,15 @@ type Queue struct {
 	timers timerheap.Heap   // by call ID
 	tickAt time.Time
 	slots
+	cancellations
 	out []Action // of the current step
 }
 
 // New returns the Queue of a scheduler that does not lead.
 func New(cfg Config, zone Zone) *Queue {
-	return &Queue{cfg: cfg, zone: zone, calls: map[string]*call{}, slots: newSlots()}
+	return &Queue{
+		cfg: cfg, zone: zone, calls: map[string]*call{}, slots: newSlots(), byFilter: map[api.QueueFilter]*Cancellation{},
+	}
 }
 
 // Step handles one event, and appends what to do to out.
@@ -107,6 +110,8 @@ func (q *Queue) Step(now time.Time, ev *Event, out []Action) []Action {
 		q.refreshAll()
 	case ev.Kind == EvPurged:
 		q.purged(ev.Tenant)
+	case ev.Kind == EvCancelAll:
+		q.cancelAll(ev.Cancellation)
 	case c == nil:
 	case ev.Kind == EvCancel:
 		q.cancel(c, ev.Reason)
@@ -124,6 +129,10 @@ func (q *Queue) Step(now time.Time, ev *Event, out []Action) []Action {
 	}
 	if q.serving {
 		q.inherit(now)
+		if ev.Kind != EvResponse { // ActCancel must not follow it
+			q.sweepCanceled(now)
+		}
+		q.removeCanceled()
 		q.schedule(now, ev.Kind == EvTick)
 	}
 	for _, m := range ev.Messages { // only calls in progress keep their payloads
@@ -165,11 +174,23 @@ func (q *Queue) FunctionOf(id string) string {
 	return ""
 }
 
+// BacklogMs returns the time since the acceptance of a call, or 0 if it is unknown.
+func (q *Queue) BacklogMs(now time.Time, id string) float64 {
+	if c := q.calls[id]; c != nil {
+		return c.backlogMs(now)
+	}
+	return 0
+}
+
 func (q *Queue) tick(now time.Time) {
 	if !now.Before(q.tickAt) {
 		q.tickAt = now.Add(tickInterval)
 		q.refreshAll()
 		q.resumeStarted(now)
+		q.expireCancellations(now)
+		for _, f := range q.functions {
+			f.watch(now)
+		}
 	}
 	for t := range q.timers.Expired(now) { // last, since pace must not ask for attempts that the zone has yet to get
 		q.wake(now, q.calls[t.ID])
@@ -179,6 +200,7 @@ func (q *Queue) tick(now time.Time) {
 // stop forgets the calls that the zone has not got. The next leader finds them on disk.
 func (q *Queue) stop() {
 	q.serving, q.inherited, q.suspects, q.checks = false, nil, nil, nil
+	q.sweeps, q.removals = nil, nil
 	for _, c := range q.calls { // the order does not matter
 		if c.state < running {
 			q.forget(c)
@@ -204,7 +226,7 @@ func (q *Queue) add(now time.Time, ev *Event) {
 		}
 		c.lane = c.fn.laneOf(m.Call.Priority)
 		q.calls[c.id] = c
-		c.fn.calls++
+		c.fn.add(c)
 		if ev.Inherited {
 			q.inherited = append(q.inherited, c)
 		} else {

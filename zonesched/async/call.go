@@ -48,6 +48,7 @@ type call struct {
 	wantsCheck bool // it is in Queue.checks
 	peek       bool // that check only looks for a record or a backoff
 	inZone     bool // it is running, and counts in slots.inZone
+	resting    bool // it is delayed, and not by a failure of Rubato
 	loading    bool // ActLoad is in progress
 	// storageFailed is set from a storage error until the next lookup, which waits for checkAt.
 	storageFailed bool
@@ -79,9 +80,18 @@ func (q *Queue) requeue(now time.Time, c *call) {
 		return
 	}
 	q.release(c)
-	if c.due.After(now) {
+	switch {
+	case q.isCanceled(c) && !c.storageFailed:
+		q.admit(c, false)
 		c.state = delayed
-	} else {
+		q.removals = append(q.removals, c)
+		return
+	case c.due.After(now):
+		c.state, c.resting = delayed, c.failures == 0
+		if c.resting {
+			c.fn.resting++
+		}
+	default:
 		q.admit(c, false)
 		c.state, c.queuedAt = waiting, now
 		heap.Push(&c.lane.waiting, c)
@@ -95,7 +105,7 @@ func (q *Queue) forget(c *call) {
 	q.release(c)
 	q.admit(c, false)
 	delete(q.calls, c.id)
-	c.fn.calls--
+	c.fn.remove(c)
 }
 
 // release takes a call's slot and payload, and abandons its action.
@@ -114,7 +124,10 @@ func (q *Queue) detach(c *call) {
 	} else if i := slices.Index(f.starting, c); i >= 0 {
 		f.starting = slices.Delete(f.starting, i, i+1)
 	}
-	c.state, c.wantsCheck, c.peek = idle, false, false
+	if c.resting {
+		c.fn.resting--
+	}
+	c.state, c.wantsCheck, c.peek, c.resting = idle, false, false, false
 	q.timers.Remove(c.id)
 }
 
@@ -159,6 +172,10 @@ func (c *call) age(now time.Time) time.Duration {
 		return 0
 	}
 	return max(now.Sub(c.agesFrom()), 0)
+}
+
+func (c *call) backlogMs(now time.Time) float64 {
+	return float64(max(now.Sub(c.accepted).Milliseconds(), 0))
 }
 
 // earliest ignores a zero a.
@@ -235,8 +252,8 @@ func (q *Queue) load(c *call) {
 		c.msg, c.prefetchedAt = nil, time.Time{}
 	}
 	q.emit(c, Action{
-		Kind: ActLoad, Seq: c.seq, Tenant: c.fn.tenant.name, Bytes: c.bytes, WithBackoff: c.inherited || c.retries > 0,
-		Peek: c.peek,
+		Kind: ActLoad, Seq: c.seq, Filter: c.fn.filter(), Bytes: c.bytes, WithBackoff: c.inherited || c.retries > 0,
+		WithCancellation: c.inherited && !q.isCanceled(c), Peek: c.peek,
 	})
 	c.loading, c.wantsCheck, c.peek = true, false, false
 }
@@ -245,6 +262,9 @@ func (q *Queue) load(c *call) {
 func (q *Queue) loaded(now time.Time, c *call, ev *Event) {
 	f := c.fn
 	defer q.runLoaded(now, f)
+	if ev.Cancellation.covers(c) && !q.isCanceled(c) { // an earlier leader has begun it
+		q.cancelAll(ev.Cancellation)
+	}
 	switch {
 	case ev.Err != nil:
 		q.storageError(now, c)
@@ -270,8 +290,10 @@ func (q *Queue) loaded(now time.Time, c *call, ev *Event) {
 		q.forget(c)
 	case ev.Record.Response != nil:
 		q.finish(now, c, ev.Record)
+	case q.isCanceled(c):
+		q.end(now, c, api.CodeCanceled, bulkReason)
 	case whyTooLate(facts) != "" && !q.startedBefore(c):
-		q.expire(now, c, whyTooLate(facts))
+		q.end(now, c, api.CodeDeadline, whyTooLate(facts))
 	case whyTooLate(facts) != "" && c.state != starting: // it runs already, so it only needs its result
 		q.start(now, c)
 	case c.state != starting:
@@ -306,6 +328,10 @@ func (q *Queue) renewBackoff(now time.Time, c *call) {
 func (q *Queue) runLoaded(now time.Time, f *function) {
 	for len(f.starting) > 0 && !f.starting[0].loading {
 		c := f.starting[0]
+		if q.isCanceled(c) {
+			q.requeue(now, c)
+			continue
+		}
 		q.detach(c)
 		c.state, c.attempt = running, c.nextAttempt(now)
 		q.setInZone(c, true)
@@ -328,6 +354,7 @@ func (c *call) nextAttempt(now time.Time) *api.Invocation {
 			inv.Keyed.Bytes, inv.Keyed.Digest = first.Bytes, first.Digest
 		}
 	}
+	inv.BacklogMs = c.backlogMs(now)
 	if c.retries > 1 { // the first retry uses the warm sandbox, since most failures do not depend on the node
 		inv.FailedOn = c.failedOn
 	}

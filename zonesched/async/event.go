@@ -53,8 +53,8 @@ const (
 	EvScanned
 	// EvCancel means that somebody has canceled the call Op.ID for Reason. Its final record was written before.
 	EvCancel
-	// EvLoaded has the Message, Record and Backoff that ActLoad has found, or Err. Message is nil if it was removed,
-	// or with Skipped if it was not read.
+	// EvLoaded has the Message, Record, Backoff and Cancellation that ActLoad has found, or Err. Message is nil if it
+	// was removed, or with Skipped if it was not read.
 	EvLoaded
 	// EvResponse has the zone's Response to ActRun. CatalogStale is set if the zone's catalog is older than the call.
 	EvResponse
@@ -66,6 +66,8 @@ const (
 	EvPurged
 	// EvDelivered means that the zone has got the attempt of ActRun, and all others of the same step.
 	EvDelivered
+	// EvCancelAll has a Cancellation that is stored.
+	EvCancelAll
 )
 
 // Event is what a Queue reacts to.
@@ -81,6 +83,7 @@ type Event struct {
 	Backoff      Backoff
 	Response     *wire.Response
 	CatalogStale bool
+	Cancellation *Cancellation
 	Reason       string
 	Tenant       string
 	Err          error
@@ -93,7 +96,8 @@ type ActionKind uint8
 const (
 	// ActLoad reads the call at Seq, unless Message has it already, and then its final record. If WithBackoff is set, it
 	// also reads its backoff, and keeps that from expiring. If Peek is set, it may skip the message of a call that has
-	// neither. Tenant and Bytes are those of the message.
+	// neither. With WithCancellation, it reads the last Cancellation for Filter, which names the call's function. Bytes
+	// is the size of the message.
 	ActLoad ActionKind = iota
 	// ActRun gives Attempt, of the call in Message, to the zone. Held is how long it has waited for its function's limit.
 	ActRun
@@ -117,7 +121,7 @@ type Action struct {
 	Message     *Message
 	WithBackoff bool
 	Peek        bool
-	Tenant      string
+	Filter      api.QueueFilter
 	Bytes       int
 	Attempt     *api.Invocation
 	Held        time.Duration
@@ -125,6 +129,8 @@ type Action struct {
 	Response    *wire.Response
 	Backoff     Backoff
 	FollowUp    *FollowUp
+
+	WithCancellation bool
 }
 
 // FollowUp is what follows a final record.

@@ -58,8 +58,11 @@ func (q *Queue) responded(now time.Time, c *call, a *wire.Response, catalogStale
 	case !Requeues(a):
 		q.store(now, c, a)
 		return
+	case q.isCanceled(c): // it must not expire, or be given up, with a dead letter
+		q.end(now, c, api.CodeCanceled, bulkReason)
+		return
 	case a.Rejected && !a.Moved && q.facts(now, c).Expired(): // a pause would let the next calls expire too
-		q.expire(now, c, whyTooLate(q.facts(now, c)))
+		q.end(now, c, api.CodeDeadline, whyTooLate(q.facts(now, c)))
 		return
 	case lost(a) && c.lost >= minLostAttempts && age > q.cfg.GiveUp:
 		last := *a // a copy, since other callers may share the response
@@ -117,15 +120,21 @@ func (q *Queue) storageError(now time.Time, c *call) {
 	q.requeue(now, c)
 }
 
-// expire ends a call that is too late to start.
-func (q *Queue) expire(now time.Time, c *call, why string) {
-	q.store(now, c, &wire.Response{ID: c.nextAttempt(now).ID, Code: api.CodeDeadline, Message: why})
+// end gives a call that may not start any more its result.
+func (q *Queue) end(now time.Time, c *call, code api.Code, why string) {
+	q.store(now, c, &wire.Response{ID: c.nextAttempt(now).ID, Code: code, Message: why})
 }
 
 // store saves the result of an attempt: as the backoff of a retry, or as the final record.
 func (q *Queue) store(now time.Time, c *call, a *wire.Response) {
 	q.detach(c)
 	q.admit(c, false)
+	a = new(*a) // other callers may share the response
+	a.Timing.BacklogMs = c.backlogMs(now)
+	if c.attempt != nil {
+		a.Timing.BacklogMs = c.attempt.BacklogMs
+	}
+	c.fn.stalledSince = time.Time{}
 	c.state, c.save, c.failures = saving, &Action{Kind: ActSave, Response: a}, 0
 	if delay, ok := q.facts(now, c).Retry(a); ok {
 		c.save.Backoff = Backoff{c.retries + 1, now.Add(delay)}

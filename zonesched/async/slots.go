@@ -59,12 +59,17 @@ type function struct {
 	name     string
 	tenant   *tenant
 	calls    int
+	ordered  ordered
+	attempts map[string]*call // those that the zone has, by the ID of the attempt
 	lanes    [classes]lane
 	starting []*call // in the order in which the zone gets them
 	running  int     // calls with a runSlot
 	admitted int     // calls that count in Settings.MaxRunning
+	resting  int     // calls with call.resting
 	resumeAt time.Time
 	isReady  bool // it is in slots.ready
+
+	stalledSince time.Time // zero while it makes progress, see watch
 }
 
 // function returns the function of a call, and adds it if it is new.
@@ -75,7 +80,7 @@ func (q *Queue) function(inv *api.Invocation) *function {
 	}
 	t := cmp.Or(q.tenants[inv.Tenant], &tenant{name: inv.Tenant})
 	t.functions++
-	f := &function{Settings: q.zone.Settings(name), name: name, tenant: t}
+	f := &function{Settings: q.zone.Settings(name), name: name, tenant: t, attempts: map[string]*call{}}
 	q.tenants[t.name], q.byName[name], q.functions = t, f, append(q.functions, f)
 	q.pace(f)
 	return f
@@ -207,8 +212,10 @@ func (q *Queue) setInZone(c *call, inZone bool) {
 	switch {
 	case inZone && !c.inZone:
 		q.inZone++
+		c.fn.attempts[c.attempt.ID] = c
 	case !inZone && c.inZone:
 		q.inZone--
+		delete(c.fn.attempts, c.attempt.ID)
 	}
 	c.inZone = inZone
 }

@@ -43,8 +43,13 @@ func (q *Queue) decode(raw *jetstream.RawStreamMsg) (*async.Message, error) {
 // Load carries out async.ActLoad. The event has its own copy of the call.
 func (q *Queue) Load(ctx context.Context, a *async.Action) *async.Event {
 	ev := &async.Event{Kind: async.EvLoaded, Op: a.Op}
+	if a.WithCancellation {
+		if ev.Cancellation, ev.Err = q.loadCancellation(ctx, a.Filter); ev.Err != nil {
+			return ev
+		}
+	}
 	if a.Peek && a.Bytes > smallRead {
-		if ev.Skipped = q.untouched(ctx, a.Tenant, a.Op.ID); ev.Skipped {
+		if ev.Skipped = q.untouched(ctx, a.Filter.Tenant, a.Op.ID); ev.Skipped {
 			return ev
 		}
 	}

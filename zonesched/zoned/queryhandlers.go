@@ -102,6 +102,8 @@ func (q *queries) registerCalls(m *query.Mux) {
 	admin.QueryTimeline.Handle(m, onLoop(q, q.timeline))
 	admin.QueryActivity.Handle(m, q.tallies)
 	admin.QuerySearch.Handle(m, q.search)
+	admin.QueryQueue.Handle(m, q.listQueue)
+	admin.QueryCancelQueue.Handle(m, q.cancelQueue)
 	admin.QueryCallLog.Handle(m, q.admin.PullCallLog)
 	admin.QueryLogs.Handle(m, q.admin.PullLogs)
 	admin.QueryLogNodes.Handle(m, q.logNodes)

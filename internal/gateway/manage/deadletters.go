@@ -58,6 +58,7 @@ func (m *API) listLetters(r *http.Request, c gateway.Caller) (any, error) {
 	}
 	q.Function = r.URL.Query().Get("function") // it need not exist
 	q.After = r.URL.Query().Get("after")
+	q.Total = r.URL.Query().Get("total") == "true"
 	if err := api.CheckFunction(q.Function); err != nil && q.Function != "" {
 		return nil, err
 	}

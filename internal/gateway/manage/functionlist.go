@@ -104,7 +104,11 @@ func matching(functions iter.Seq2[string, *api.Function], q url.Values) iter.Seq
 	}
 	return func(yield func(listed) bool) {
 		for id, f := range functions {
-			found := strings.Contains(strings.ToLower(id), search) ||
+			shown := id
+			if !strings.Contains(search, "/") {
+				shown = strings.TrimPrefix(id, "default/")
+			}
+			found := strings.Contains(strings.ToLower(shown), search) ||
 				strings.Contains(strings.ToLower(f.Model), search)
 			inApp := appTenant == "" || f.Tenant == appTenant && f.App == app
 			named := len(names) == 0 || names[id] || names[f.Name]

@@ -91,6 +91,8 @@ func (m *API) resourceRoutes() {
 
 	m.tenant(change, "PUT /v1/functions/{name}/async", m.ok(m.putAsync))
 	m.tenant(change, "DELETE /v1/functions/{name}/async", m.noContent(m.deleteAsync))
+	m.tenant(oneZone, "GET /v1/queue", m.queueRoute(g.Deps.Admin.Queue))
+	m.tenant(oneZone, "DELETE /v1/queue", m.queueRoute(g.Deps.Admin.CancelQueue))
 	m.letterRoutes(onePlace, "/v1/dead-letters")
 	m.letterRoutes(oneZone, "/v1/zones/{zone}/dead-letters")
 }

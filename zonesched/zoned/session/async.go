@@ -226,5 +226,10 @@ func (c *Callers) Purged(tenant string) {
 	c.async.step(&async.Event{Kind: async.EvPurged, Tenant: tenant})
 }
 
+// CancelAll passes a stored cancellation to the core of asynchronous calls.
+func (c *Callers) CancelAll(x *async.Cancellation) {
+	c.async.step(&async.Event{Kind: async.EvCancelAll, Cancellation: x})
+}
+
 // Queue returns the core of asynchronous calls, for reading.
 func (c *Callers) Queue() *async.Queue { return c.async.core }

@@ -1,0 +1,37 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/gateway"
+	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
+	"github.com/rubato-faas/rubato/zonesched/admin"
+)
+
+// queueRoute serves a method of /v1/queue, which asks the leader of one zone.
+func (m *API) queueRoute(ask func(context.Context, string, admin.QueueQuery) (api.QueuePage, error)) gateway.HandlerFunc {
+	return m.ok(func(r *http.Request, c gateway.Caller) (_ any, err error) {
+		params, zone := r.URL.Query(), m.admin.zoneOf(r)
+		q := admin.QueueQuery{Tenant: c.Tenant, Function: params.Get("function")}
+		if q.Function != "" || r.Method == http.MethodDelete {
+			if err := api.CheckFunction(q.Function); err != nil {
+				return nil, err
+			}
+		}
+		if q.After, err = strconv.ParseUint(cmp.Or(params.Get("after"), "0"), 10, 64); err != nil {
+			return nil, fmt.Errorf("%w: after=%.40q: want the value of next in a page", api.ErrInvalid, params.Get("after"))
+		}
+		if q.Limit, err = httpio.CountParam(r, "limit", defaultListedCalls, admin.MaxQueuedPerPage); err != nil {
+			return nil, err
+		}
+		if err := m.admin.zones.checkHosts(c.Tenant, zone); err != nil {
+			return nil, err
+		}
+		return ask(r.Context(), zone, q)
+	})
+}
