@@ -41,7 +41,7 @@ including the key after "#". For remote access, forward the port and open the UR
 			}
 			ctx, cancel := g.withTimeout(cmd.Context())
 			defer cancel()
-			d, err := listenDashboard(ctx, listen, c, g.doctorOptions())
+			d, err := dashboard.Listen(ctx, listen, dashboardDeps(c, g.doctorOptions()))
 			if errors.Is(err, api.ErrInvalid) {
 				return usage("--listen: %v", err)
 			}
@@ -67,14 +67,12 @@ including the key after "#". For remote access, forward the port and open the UR
 	return cmd
 }
 
-// listenDashboard opens a dashboard for the cluster that both c and o name.
-func listenDashboard(
-	ctx context.Context, addr string, c *client.Client, o *doctor.Options,
-) (*dashboard.Dashboard, error) {
-	return dashboard.Listen(ctx, addr, dashboard.Deps{
+// dashboardDeps describes the cluster that both c and o name.
+func dashboardDeps(c *client.Client, o *doctor.Options) dashboard.Deps {
+	return dashboard.Deps{
 		Cluster: c, Servers: o.Gateways, Log: slog.New(slog.DiscardHandler),
 		Diagnose: func(ctx context.Context) any { return doctor.Run(ctx, o) },
-	})
+	}
 }
 
 // openPage opens a URL in the user's browser. Other users can read the arguments of programs, so the browser gets a

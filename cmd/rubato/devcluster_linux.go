@@ -56,7 +56,7 @@ func (d *developer) startCluster(ctx context.Context) (stop func() error, err er
 		return nil, errors.Join(err, down())
 	}
 	d.printf("the cluster is up at %s", d.g.server)
-	stopDashboard, err := startDashboard(d.cmd, cl)
+	stopDashboard, err := startDashboard(d.cmd, cl, opts.Dir)
 	if err != nil {
 		return nil, errors.Join(err, down())
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/tasks"
 	"github.com/rubato-faas/rubato/internal/cli/doctor"
 	"github.com/rubato-faas/rubato/internal/daemons"
+	"github.com/rubato-faas/rubato/internal/dashboard"
 	"github.com/rubato-faas/rubato/internal/sandbox/s3cache"
 )
 
@@ -288,7 +289,7 @@ func (o *upOptions) serve(cmd *cobra.Command, hub *daemons.Cluster, sites []*loc
 	if o.regions > 0 {
 		cl = sites[0].Cluster
 	}
-	stopDashboard, err := startDashboard(cmd, cl)
+	stopDashboard, err := startDashboard(cmd, cl, opts.Dir)
 	if err != nil {
 		return err
 	}
@@ -331,13 +332,14 @@ func (o *upOptions) explain(err error) error {
 	return err
 }
 
-// startDashboard starts the dashboard of the cluster and prints its address. end stops it.
-func startDashboard(cmd *cobra.Command, cl *daemons.Cluster) (end func(), err error) {
+// startDashboard starts the dashboard of the cluster and prints its URL, which it keeps in dir. end stops it.
+func startDashboard(cmd *cobra.Command, cl *daemons.Cluster, dir string) (end func(), err error) {
 	c, err := client.New(cl.GatewayURLs())
 	if err != nil {
 		return nil, err
 	}
-	d, err := listenDashboard(cmd.Context(), "127.0.0.1:0", c, &doctor.Options{Gateways: cl.GatewayURLs()})
+	deps := dashboardDeps(c, &doctor.Options{Gateways: cl.GatewayURLs()})
+	d, err := dashboard.Resume(cmd.Context(), filepath.Join(dir, "dashboard-url"), deps)
 	if err != nil {
 		return nil, err
 	}

@@ -18,11 +18,13 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
+	"github.com/rubato-faas/rubato/internal/base/durable"
 	"github.com/rubato-faas/rubato/internal/base/hosts"
 	"github.com/rubato-faas/rubato/internal/base/ops"
 	"github.com/rubato-faas/rubato/internal/setting"
@@ -69,6 +71,30 @@ func Listen(ctx context.Context, addr string, deps Deps) (*Dashboard, error) {
 		return nil, fmt.Errorf("dashboard: %w", err)
 	}
 	return &Dashboard{Deps: deps, key: rand.Text(), ln: ln}, nil
+}
+
+// Resume opens a dashboard with the port and key that file has from the last start, so that open pages reconnect. If
+// the port is taken, or other users have access to the file, it takes a free port and a new key. It updates the file.
+func Resume(ctx context.Context, file string, deps Deps) (*Dashboard, error) {
+	var last []byte
+	if info, err := os.Lstat(file); err == nil && info.Mode() == 0o600 {
+		last, _ = os.ReadFile(file) // without it, the URL is new
+	}
+	addr, key, _ := strings.Cut(strings.TrimPrefix(string(last), "http://"), "/#key=")
+	if len(key) == len(rand.Text()) {
+		if d, err := Listen(ctx, addr, deps); err == nil {
+			d.key = key
+			return d, nil
+		}
+	}
+	d, err := Listen(ctx, "127.0.0.1:0", deps)
+	if err != nil {
+		return nil, err
+	}
+	if err := durable.Write(file, []byte(d.URL())); err != nil {
+		return nil, errors.Join(fmt.Errorf("dashboard: %w", err), d.ln.Close())
+	}
+	return d, nil
 }
 
 // URL is the page's address with its key. Browsers do not send what follows "#".
