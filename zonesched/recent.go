@@ -23,9 +23,13 @@ func (in *Inspector) Recent(
 	open, _ := in.openCalls(tenant)
 	for _, c := range open {
 		if t := in.openCall(c); t.From == "" {
+			tookMs := ms(now.Sub(c.arrived))
+			if c.waits() {
+				tookMs += c.inv.BacklogMs
+			}
 			out = append(out, wire.CallSummary{
 				ID: t.ID, Tenant: c.inv.Tenant, Function: t.Function, Model: t.Model, UnixMs: c.arrived.UnixMilli(),
-				DurationMs: now.Sub(c.arrived).Seconds() * 1000, Status: wire.CallStatus(t.State),
+				DurationMs: tookMs, Status: wire.CallStatus(t.State),
 				Zone: cmp.Or(t.Forwarded, in.cfg.Zone), Node: t.Node, Async: t.Async, Parent: c.inv.Parent,
 				Route: c.inv.Route,
 			})
@@ -36,7 +40,7 @@ func (in *Inspector) Recent(
 		oldest = d.Arrived.Add(duration(d.TotalMs))
 		stale := d.Requeued && now.Sub(oldest) > requeuedTimeout
 		if d.From == "" && (tenant == "" || d.Tenant() == tenant) && !stale {
-			out = append(out, in.summaryOf(d, oldest))
+			out = append(out, in.summaryOf(now, d, oldest))
 		}
 	})
 	if ends <= uint64(min(timelineScan, in.cfg.Records)) { // none was overwritten
@@ -45,7 +49,7 @@ func (in *Inspector) Recent(
 	return out, oldest
 }
 
-func (in *Inspector) summaryOf(d *record.Decision, completed time.Time) wire.CallSummary {
+func (in *Inspector) summaryOf(now time.Time, d *record.Decision, completed time.Time) wire.CallSummary {
 	c := wire.CallSummary{
 		ID: d.ID, Tenant: d.Tenant(), Function: d.Function, Model: d.Model, UnixMs: completed.UnixMilli(),
 		DurationMs: d.TotalMs, Status: activity.StatusOf(d.Code, d.Kind == api.DecisionRefused.String()),
@@ -56,6 +60,7 @@ func (in *Inspector) summaryOf(d *record.Decision, completed time.Time) wire.Cal
 	switch {
 	case d.Requeued:
 		c.Status = wire.CallWaiting
+		c.DurationMs = d.BacklogMs + ms(now.Sub(d.Arrived))
 	case d.HTTPStatus >= 500:
 		c.Status = wire.CallFailed
 	}

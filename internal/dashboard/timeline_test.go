@@ -13,6 +13,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/api/zoneview"
+	"github.com/rubato-faas/rubato/zonesched/admin"
 	"github.com/rubato-faas/rubato/zonesched/record"
 )
 
@@ -30,6 +31,7 @@ func (z *zone) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ring := "s1 1.1"
 	d := record.Decision{
 		ID: "waited", Function: "default/f", Arrived: ago(3000), At: ago(3000), Kind: "delayed", Now: 0, Best: 1,
+		Clause: "gain_no_deadline",
 		Candidates: []record.Candidate{
 			{Node: "n1", Free: true, ExpectedMs: 400, LowMs: 200, HighMs: 800, Sandbox: "none"},
 			{Node: "n2", ExpectedMs: 120, LowMs: 90, HighMs: 150, Sandbox: "warm"},
@@ -75,7 +77,7 @@ func (z *zone) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/v1/calls":
 		v = map[string]any{"ring": ring, "now": now, "next": 1, "calls": []record.Decision{d}}
 	case "/v1/invocations/waited/explain":
-		v = d
+		v = admin.Explanation{Decision: d, Summary: d.Summarize()}
 	default:
 		http.NotFound(w, r)
 		return
@@ -112,27 +114,9 @@ func TestIntegrationTimelineShowsWhyACallWaited(t *testing.T) {
 		return [...said, text(".line-pause")].join("\n");`)
 	want := `#call?id=waited&zone=edge
 0
-It skipped n1 (free, but predicted 400 ms) and waited 15 ms for n2 (predicted 120 ms). It took 115 ms.
+It skipped n1 (free, but cold) and waited for n2. It succeeded on n2 after 115.0 ms.
 The decision saved 280 ms, assuming the predicted run times.
 Resume`
-	if got != want {
-		t.Errorf("the page says\n%s\nwant\n%s", got, want)
-	}
-}
-
-func TestIntegrationACallSaysWhatItsKeyAndTheOtherZoneSaved(t *testing.T) {
-	t.Parallel()
-	got := visit(t, &zone{}, "timeline", `
-		const {sentence} = await import("./call-data.js"), ms = x => x + " ms";
-		const d = {kind: "run", best: 0, now: 0, timing: {}, candidates: [{node: "n1", expected_ms: 20}]};
-		return [
-			{...d, key_saves_ms: 780},
-			{...d, key_saves_ms: 780, freed: {by: "order", slot: {lacks_key: true}}},
-			{...d, forward: {zone: "core", expected_ms: 240, here_ms: 600, speedup: 3}},
-		].map(d => sentence(d, ms)).join("\n");`)
-	want := `It ran immediately on n1 (predicted 20 ms). Its sandbox holds the affinity key's state, which saves 780 ms.
-It ran immediately on n1 (predicted 20 ms). Its sandbox had to load the affinity key's state, which takes 780 ms.
-It was forwarded to zone core (predicted 240 ms there, 600 ms locally). That zone runs it 3.0 times faster.`
 	if got != want {
 		t.Errorf("the page says\n%s\nwant\n%s", got, want)
 	}

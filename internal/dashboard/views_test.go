@@ -172,7 +172,7 @@ func TestIntegrationNodesAreDrained(t *testing.T) {
 		const row = await until(() => document.querySelector("tbody tr"));
 		const said = row.innerText;
 		row.querySelector("button").click();
-		const dialog = document.querySelector("dialog");
+		const dialog = await until(() => document.querySelector("dialog"));
 		const asked = dialog.innerText;
 		dialog.querySelector(".primary").click();
 		document.querySelector("th .sort").click();

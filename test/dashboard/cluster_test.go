@@ -38,7 +38,8 @@ func TestMain(m *testing.M) {
 	functions.Serve(os.Args[1:]) // the nodes are in this process, so it is the program that runs the functions
 	handlers := map[string]any{
 		"evil": func() error { return errors.New(evil) }, "flaky": flaky, "uneven": uneven, "front": front,
-		"empty": func() (any, error) { return map[string]int{"statusCode": 404}, nil },
+		"panics": func() { panic(`no "stock"`) },
+		"empty":  func() (any, error) { return map[string]int{"statusCode": 404}, nil },
 	}
 	if len(os.Args) > 1 && handlers[os.Args[1]] != nil {
 		lambda.Start(handlers[os.Args[1]])

@@ -1,11 +1,12 @@
 // Opens the view that the address names after "#": "#call?id=01k9&zone=edge" is call.js with these parameters.
 import {findKey} from "./key.js";
-import {api, currentView, el, link, notice} from "./lib.js";
+import {api, currentView, dismiss, el, link} from "./lib.js";
 
 // The views in the order of the navigation. Those without a name are reached by links.
 const views = {
   overview: "Overview",
   calls: "Calls",
+  queue: "Queue",
   function: "Functions",
   schedules: "Schedules",
   sources: "Sources",
@@ -45,7 +46,8 @@ async function show() {
   const turn = ++latest;
   close();
   close = () => {};
-  notice("", "resend");
+  dismiss();
+  document.querySelector("dialog")?.close();
   for (const a of document.querySelectorAll("#nav a")) {
     if (a.hash === link(sections[view] ?? view)) a.setAttribute("aria-current", "page");
     else a.removeAttribute("aria-current");
@@ -82,7 +84,7 @@ async function start() {
   root.replaceChildren(el("div", {class: "card"},
     el("h1", {}, "Access key required"),
     el("p", {}, "Open the full URL that ", el("code", {}, "rubato dashboard"), " or ", el("code", {}, "rubato up"),
-      " printed. It ends with ", el("code", {}, "#key=…"), ". The key changes on every start.")));
+      " printed. It ends with ", el("code", {}, "#key=…"), ".")));
 }
 
 addEventListener("hashchange", start);

@@ -75,11 +75,15 @@ const describe = f => [
 /** @param {Filter} f @returns {Promise<{calls: Call[], about: any}>} */
 async function readLetters(f) {
   const [name, tenant = ""] = (f.function ?? "").split("/").reverse();
-  const parameters = new URLSearchParams({function: name, after: f.after ?? "", limit: "50"});
+  const parameters = new URLSearchParams({function: name, after: f.after ?? "", limit: "50", total: "true"});
   const page = await api(`/dead-letters?${parameters}`, {headers: tenantHeader(tenant)});
+  /** @type {Call[]} */
   const calls = (page.dead_letters ?? []).map((/** @type {any} */ letter) => fromLetter(letter, tenant));
+  calls.sort((a, b) => a.unix_ms - b.unix_ms); // they come in the order of their IDs
+  const total = page.total ? count(page.total, "dead letter") : "Dead letters"; // a gateway of 0.11.0 does not count
+  const found = page.next || f.after ? `${total}: ${calls.length} on this page` : count(calls.length, "dead letter");
   return {calls, about: el("p", {class: "quiet"},
-    calls.length ? `${count(calls.length, "dead letter")}, oldest first. ` :
+    calls.length ? `${found}, oldest first. ` :
       `No ${f.after ? "further " : ""}dead letters${f.function ? ` of ${short(f.function)}` : ""}. `,
     "Asynchronous calls that have failed for good are kept until they expire or are resent. ",
     page.next && el("a", {href: link("calls", {...f, after: page.next})}, "Next page"))};

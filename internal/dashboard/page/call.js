@@ -1,7 +1,7 @@
 // One call: its outcome and log, why it ran where it ran, and whether that was right.
 import {api, bytes, color, el, every, link, ms, query, time} from "./lib.js";
 import {readActivity} from "./activity.js";
-import {bars, phases, s3Summary, sentence} from "./call-data.js";
+import {bars, s3Summary} from "./call-data.js";
 import {fromLetter, reason, resendButton, statusBadges, tenantHeader} from "./call-list.js";
 import {card, facts} from "./panel.js";
 import {allZones, functionLink, mostZones} from "./parts.js";
@@ -34,7 +34,9 @@ export function open(root, {id = "", zone, tenant}) {
     const done = !inProgress(call) && stored?.state !== "pending", last = attempts.at(-1);
     const log = call?.node && !call.model && await (inProgress(call) ? outputSoFar(call) : output(call));
     const state = JSON.stringify([call, d, log, attempts, stored?.state]);
+    const expanded = content.querySelector("details[open]"); // the state of a waiting call changes with each load
     if (state !== shown) content.replaceChildren(...call ? show(call, d, log, attempts, load) : unlisted(id, stored));
+    if (expanded) content.querySelector("details")?.setAttribute("open", "");
     shown = state;
     if (done && !last?.retried && !inProgress(last) && ++loads >= finalLoads) stop();
   };
@@ -79,8 +81,10 @@ async function summaryOf(id, tenant, listed) {
 
 function fromDecision(d) {
   const ended = d.code === "canceled" ? d.code : d.kind === "refused" ? "rejected" : d.code ? "failed" : "succeeded";
+  const arrived = Date.parse(d.arrived); // in the year 1, if a leader of 0.11.0 has the call in its backlog
   return {
-    id: d.id, function: d.function, model: d.model, unix_ms: Date.parse(d.arrived) + (d.total_ms ?? 0),
+    id: d.id, function: d.function, model: d.model,
+    unix_ms: d.ended ? arrived + (d.total_ms ?? 0) : arrived - (d.backlog_ms ?? 0),
     duration_ms: d.ended ? d.total_ms : NaN, status: d.ended ? ended : d.timing.node ? "running" : "waiting",
     code: d.code, message: d.message, zone: d.timing.zone, node: d.timing.node, late: d.timing.missed, async: d.async,
   };
@@ -110,7 +114,7 @@ function show(call, d, log, attempts, reload) {
     el("h1", {class: "call-title"}, call.function ? functionLink(call.function, call.model) : "Call", " ",
       statusBadges(call)),
     facts([
-      ["Time", time(call.unix_ms)], ["Duration", call.duration_ms >= 0 && ms(call.duration_ms)],
+      ["Time", call.unix_ms > 0 && time(call.unix_ms)], ["Duration", call.duration_ms >= 0 && ms(call.duration_ms)],
       ["Request", call.route && el("code", {}, call.route)], ["HTTP status", call.http_status], ["Code", call.code],
       ["Node", call.node && el("a", {href: link("node", {name: call.node, zone: call.zone})}, call.node)],
       ["Zone", call.zone], ["Version", !call.model && (call.version || d?.timing.version)],
@@ -123,7 +127,8 @@ function show(call, d, log, attempts, reload) {
     d ? decision(d) : call.node && el("p", {class: "quiet"},
       "The scheduling decision is no longer kept: a leader has those of its last 4096 calls."),
     !failed && log?.text && wrote,
-    d && el("details", {class: "card"}, el("summary", {}, "Full explanation"), el("pre", {}, d.words)),
+    d && el("details", {class: "card", open: !d.summary}, // a gateway of 0.11.0 has only the words
+      el("summary", {}, "Full explanation"), el("pre", {}, d.words)),
   ].flat().filter(Boolean);
 }
 
@@ -152,14 +157,15 @@ function showAttempts(attempts, id) {
 }
 
 const decision = d => [
-  el("p", {class: "call-why"}, sentence(d, ms)),
+  d.summary && el("p", {class: "call-why"}, d.summary.headline),
   d.s3 && el("p", {class: "quiet"}, s3Summary(d, bytes)),
   el("div", {class: "cards call-cards"},
-    card("Latency breakdown", showPhases(d)), card("Candidate nodes", showCandidates(d))),
+    d.summary && card("Latency breakdown", showPhases(d)),
+    card("Candidate nodes", showCandidates(d), d.summary?.exclusions?.map(text => el("p", {}, text)))),
 ];
 
 function showPhases(d) {
-  const all = phases(d), total = all.reduce((sum, phase) => sum + phase.ms, 0);
+  const all = d.summary.phases ?? [], total = all.reduce((sum, phase) => sum + phase.ms, 0);
   if (!total) return [el("p", {class: "quiet"}, d.ended ? "The call never ran." : "Available on completion.")];
   let before = 0;
   const rows = all.map(phase => {
@@ -179,7 +185,7 @@ function start(d) {
 
 function showCandidates(d) {
   const {bars: candidates, came, most} = bars(d);
-  if (!candidates.length) return [el("p", {class: "quiet"}, "No node was available when the call arrived.")];
+  if (!candidates.length) return [el("p", {class: "quiet"}, d.ended ? "No node was a candidate." : "None yet.")];
   const rows = candidates.map(k => {
     const bar = el("div", {class: "call-bar"},
       piece("call-wait", 0, k.wait, most), piece("call-run", k.wait, k.expected, most),

@@ -4,7 +4,7 @@ import {errors, errorsCell, gaps, latency, noCalls, period, rangePicker, readAct
 import {api, currentView, el, query, remember} from "./lib.js";
 import {pager, searchField} from "./pager.js";
 import {live, titleBar} from "./panel.js";
-import {denied, few, functionLink, memory, percent, short} from "./parts.js";
+import {denied, few, functionLink, matches, memory, percent, short} from "./parts.js";
 import {patch} from "./patch.js";
 import {table} from "./table.js";
 
@@ -91,7 +91,7 @@ function highest(stats, search, minutes) {
   const column = statistics(minutes).find(c => `-${c.name}` === currentView()[1].sort);
   if (!column) return [];
   const value = (/** @type {string} */ id) => Number(column.value({stats: stats.get(id)}));
-  return [...stats.keys()].filter(Boolean).filter(id => id.toLowerCase().includes(search.toLowerCase()))
+  return [...stats.keys()].filter(Boolean).filter(id => matches(id, search))
     .sort((a, b) => value(b) - value(a)).slice(0, pageSize);
 }
 

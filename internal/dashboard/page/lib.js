@@ -45,6 +45,17 @@ class Failure extends Error {
   }
 }
 
+/**
+ * Returns a function's error document as its message and stack, and any other value as text.
+ * @param {any} detail @returns {string}
+ */
+export function errorText(detail) {
+  if (typeof detail?.errorMessage !== "string") return typeof detail === "string" ? detail : JSON.stringify(detail);
+  const stack = [detail.stackTrace ?? detail.trace ?? detail.stack ?? []].flat()
+    .map(frame => frame?.path ? `  ${frame.label} (${frame.path}:${frame.line})` : String(frame).trimEnd());
+  return [[detail.errorType, detail.errorMessage].filter(Boolean).join(": "), ...stack].join("\n");
+}
+
 const patience = 10_000;
 
 /**
@@ -66,8 +77,8 @@ export async function api(path, {method = "GET", body, headers, raw, signal} = {
   });
   if (!response.ok) {
     const e = await response.json().catch(() => ({}));
-    const detail = e.detail ? ": " + (typeof e.detail === "string" ? e.detail : JSON.stringify(e.detail)) : "";
-    const failure = new Failure((e.message || response.statusText) + detail, e.code ?? "internal", response.status);
+    const failure = new Failure(e.message || response.statusText, e.code ?? "internal", response.status);
+    if (e.detail) failure.message += `: ${errorText(e.detail)}`;
     throw Object.assign(failure, {id: e.request_id});
   }
   if (raw) return response;
@@ -115,16 +126,23 @@ const notices = new Map();
 /**
  * Shows a message at the top of the page, until the same subject gets another one, or "" for none.
  * @param {string} text
- * @param {any} [subject] any value that stands for what the message is about
+ * @param {any} [subject] any value that stands for what the message is about. A string stands for an action of the
+ *   user: its message can be dismissed.
  * @param {"error" | "info"} [kind]
  */
 export function notice(text, subject = "", kind = "error") {
   if ((notices.get(subject)?.text ?? "") === text) return;
-  if (text) notices.set(subject, {text, kind});
+  if (text) notices.set(subject, {text, kind, subject});
   else notices.delete(subject);
   const unique = new Map([...notices.values()].map(n => [n.text, n])); // several parts may miss the same gateway
   document.getElementById("notices").replaceChildren(
-    ...[...unique.values()].map(n => el("p", {class: "notice " + n.kind}, n.text)));
+    ...[...unique.values()].map(n => el("p", {class: "notice " + n.kind}, n.text,
+      typeof n.subject === "string" && el("button", {type: "button", onclick: dismiss}, "Dismiss"))));
+}
+
+/** Removes the messages about the user's actions. */
+export function dismiss() {
+  for (const subject of notices.keys()) if (typeof subject === "string") notice("", subject);
 }
 
 const colors = 16; // eight hues, each dark and light

@@ -148,11 +148,23 @@ export function drain(node) {
     undo ? "Undo drain" : "Drain");
 }
 
-async function ask({name, zone}, undo) {
+/** Says where new calls go after the drain of a node. */
+async function afterDrain({name, zone, server}) {
+  const nodes = await api("/nodes" + query({zone, sandboxes: "0"})).catch(() => null);
+  const replaces = other => other.name !== name && other.live && !other.draining && !other.server === !server;
+  if (!nodes) return "new calls go to other nodes, if there are any.";
+  if (nodes.some(replaces)) return "new calls go to other nodes.";
+  return el("b", {}, `new calls will fail unless another zone takes them: no other node in ${zone} is in service.`);
+}
+
+async function ask(node, undo) {
+  const {name, zone} = node, view = location.hash;
+  const effect = !undo && await afterDrain(node);
+  if (view !== location.hash || document.querySelector("dialog")) return;
   const sure = undo ?
     confirmed(`Return ${name} to service?`, "It accepts new calls again immediately.", "Undo drain") :
-    confirmed(`Drain ${name}?`, "Running calls complete, and new calls go to other nodes. Its warm sandboxes " +
-      "eventually expire. The node stays drained, even across restarts, until you undo the drain.", "Drain");
+    confirmed(`Drain ${name}?`, ["Running calls complete, and ", effect, " Its warm sandboxes eventually expire. " +
+      "The node stays drained, even across restarts, until you undo the drain."], "Drain");
   if (!await sure) return;
   await change(`Cannot update ${name}`, `/nodes/${encodeURIComponent(name)}/drain?zone=${encodeURIComponent(zone)}`,
     {method: undo ? "DELETE" : "PUT"});

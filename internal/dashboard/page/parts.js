@@ -8,8 +8,8 @@ export function percent(share) {
   return `${x && x < 9.95 ? +x.toFixed(x < .1 ? 2 : 1) : Math.round(x)} %`;
 }
 
-/** A number with few digits: 0.04, 7.3, 120. @param {number?} x @returns {string} */
-export const few = x => x == null ? "–" : String(x < 9.95 ? +x.toFixed(x < .1 ? 2 : 1) : Math.round(x));
+/** A number with few digits: 0.04, 0.15, 7.3, 120. @param {number?} x @returns {string} */
+export const few = x => x == null ? "–" : String(x < 9.95 ? +x.toPrecision(2) : Math.round(x));
 
 /** A number with its noun: "1 call", "3 calls". @param {number} n @param {string} noun @returns {string} */
 export const count = (n, noun) => `${n} ${noun}${n === 1 ? "" : "s"}`;
@@ -51,6 +51,10 @@ export const functionLink = (id, model) =>
 
 /** Leaves out the tenant that everybody is without tokens. @param {string} id "tenant/name" @returns {string} */
 export const short = id => id.replace(/^default\//, "");
+
+/** Whether a search finds a function, as in /v1/functions. @param {string} id @param {string} search */
+export const matches = (id, search) =>
+  (search.includes("/") ? id : short(id)).toLowerCase().includes(search.toLowerCase());
 
 /** @typedef {{name: string, state: string, status?: any}} Zone status is as in /v1/zones */
 

@@ -1,6 +1,6 @@
 // @ts-check
 // A form that sends an HTTP request to a function's URL, and shows the response.
-import {api, el, link, ms} from "./lib.js";
+import {api, el, errorText, link, ms} from "./lib.js";
 import {badge} from "./parts.js";
 import {patch} from "./patch.js";
 
@@ -71,9 +71,20 @@ export function requestForm(f, headers, signal) {
 /** @param {string | null} [id] */
 const callLink = id => id && el("a", {href: link("call", {id})}, "View call");
 
+/** Returns the error and stack in a gateway's error response, or else the body. @param {string} body */
+function readable(body) {
+  try {
+    const {detail} = JSON.parse(body);
+    return detail?.errorMessage ? errorText(detail) : body;
+  } catch {
+    return body;
+  }
+}
+
 /** @param {Result} result @param {number} took */
 function show({status, header, body, cut}, took) {
   const node = header.get("X-Node");
+  if (status >= 500) body = readable(body);
   const text = !body ? "(empty response)" : body.includes("\0") ? "(binary data)" : body.slice(0, most);
   return [
     el("p", {}, badge(String(status), status < 400 ? "good" : "bad"), ` in ${ms(took)}`,

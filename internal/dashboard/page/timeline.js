@@ -1,8 +1,7 @@
 // The time line: what each node does, as it happens.
 import {api, el, every, go, link, ms, notice, remember} from "./lib.js";
-import {sentence} from "./call-data.js";
 import {ask} from "./feed.js";
-import {mostZones, short, swatch} from "./parts.js";
+import {matches, mostZones, short, swatch} from "./parts.js";
 import {busiest, end, keepMs, newZone, takeNodes, tell} from "./timeline-data.js";
 import {legend} from "./timeline-legend.js";
 import {manyNodes, rowsOf} from "./timeline-rows.js";
@@ -114,7 +113,7 @@ export function open(root, parameters) {
     });
     stage.scene = {
       calls, events: all.flatMap(zone => zone.events.map(event => ({...event, zone: zone.name}))),
-      shown: call => chosen ? call.function === chosen : call.function.includes(filter),
+      shown: call => chosen ? call.function === chosen : matches(call.function, filter),
     };
     const known = Math.max(0, ...all.map(zone => zone.now));
     if (stage.live && known) stage.keepUp(known);
@@ -161,10 +160,11 @@ export function open(root, parameters) {
     }
     const name = el("a", {href: link("call", {id: call.id, zone: call.zone})}, short(call.function));
     detail.replaceChildren(name, " · ", tell(call, ms));
-    if (!call.delayed || stage.live) return;
+    if (stage.live) return;
     const decision = await api(explain(call)).catch(() => null); // old ones are forgotten
     if (!decision || stage.selected !== call) return;
-    detail.replaceChildren(name, " · ", sentence(decision, ms));
+    if (decision.summary) detail.append(" · ", decision.summary.headline);
+    if (!call.delayed) return;
     const free = decision.candidates?.[decision.now], row = free && stage.rows.find(row =>
       row.kind === "node" && row.zone === call.zone && row.name === free.node);
     if (!row || free.node === call.node) return;

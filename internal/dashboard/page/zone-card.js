@@ -52,7 +52,8 @@ function describe(view, waiting) {
       ]),
     el("h3", {}, "Queue"),
     queue(waiting, Math.max(load.Queued + load.Delayed, waiting.length)),
-    view.async > 0 && el("p", {}, `${count(view.async, "asynchronous call")} stored, including running ones`),
+    view.async > 0 && el("p", {}, el("a", {href: link("queue", {zone: view.zone})},
+      `${count(view.async, "asynchronous call")} stored`), ", including running ones"),
     effectOfDelays(view.guard),
   ];
 }
