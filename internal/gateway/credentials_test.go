@@ -185,6 +185,8 @@ func TestReaderSeesNoCredentials(t *testing.T) {
 		d.want(d.do("GET", path, acmeToken, ""), 200, "hunter2")
 	}
 	d.want(d.do("GET", "/v1/dead-letters/a/payload", reader, ""), 403, "role deploy")
+	d.want(d.do("GET", "/v1/queue?after=x", reader, ""), 400, "value of next")
+	d.want(d.do("DELETE", "/v1/queue?function=f", reader, ""), 403, "read")
 	if w := d.do("DELETE", lambda+"/f", reader, ""); w.Code != 403 {
 		t.Errorf("a reader deletes through the Lambda API: %d %s", w.Code, w.Body)
 	}

@@ -35,6 +35,8 @@ type bed struct {
 	slow     string   // the load of this call does not complete
 	pending  []Action // such loads
 
+	cancellation *Cancellation // on disk
+
 	log  []string           // of all actions
 	runs map[string]*Action // what the zone has, by call ID
 	ran  []string
@@ -100,6 +102,9 @@ func (b *bed) act(a Action) {
 	switch a.Kind {
 	case ActLoad:
 		ev.Kind, ev.Message, ev.Record = EvLoaded, b.stream[id], b.records[id]
+		if a.WithCancellation && b.cancellation != nil && b.cancellation.Filter == a.Filter {
+			ev.Cancellation = b.cancellation
+		}
 		if a.WithBackoff {
 			ev.Backoff = b.backoffs[id]
 		}

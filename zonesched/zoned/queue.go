@@ -15,10 +15,13 @@ func (q *queries) listQueue(ctx context.Context, of admin.QueueQuery) (api.Queue
 	if err := api.CheckName("tenant", of.Tenant); err != nil {
 		return api.QueuePage{}, err
 	}
+	return read(ctx, q.sched, func() api.QueuePage { return q.queuePage(of) })
+}
+
+// queuePage runs on the loop.
+func (q *queries) queuePage(of admin.QueueQuery) api.QueuePage {
 	limit := min(max(of.Limit, 1), admin.MaxQueuedPerPage)
-	return read(ctx, q.sched, func() api.QueuePage {
-		return q.sched.sessions.Callers.Queue().List(of.QueueFilter, of.After, limit)
-	})
+	return q.sched.sessions.Callers.Queue().List(of.QueueFilter, of.After, limit)
 }
 
 // cancelQueue serves admin.QueryCancelQueue. A deleted function can still have calls.
@@ -34,13 +37,13 @@ func (q *queries) cancelQueue(ctx context.Context, of admin.QueueQuery) (none ap
 		return none, fmt.Errorf("%w: no function %q", api.ErrNotFound, of.Function)
 	}
 	x, err := q.deps.Async.CancelAll(ctx, of.QueueFilter)
-	if err == nil { // it is stored, so the core must get it even if the sender has given up
-		err = q.sched.Wait(q.tasks.Ctx, func() { q.sched.sessions.Callers.CancelAll(x) })
-	}
 	if err != nil {
 		return none, err
 	}
-	return q.listQueue(ctx, of)
+	return read(q.tasks.Ctx, q.sched, func() api.QueuePage { // it is stored, so it holds even if the sender has given up
+		q.sched.sessions.Callers.CancelAll(x)
+		return q.queuePage(of)
+	})
 }
 
 // Backlogs returns those of the zone's functions, or none on a standby.

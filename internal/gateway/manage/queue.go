@@ -14,7 +14,9 @@ import (
 )
 
 // queueRoute serves a method of /v1/queue, which asks the leader of one zone.
-func (m *API) queueRoute(ask func(context.Context, string, admin.QueueQuery) (api.QueuePage, error)) gateway.HandlerFunc {
+func (m *API) queueRoute(
+	ask func(ctx context.Context, zone string, q admin.QueueQuery) (api.QueuePage, error),
+) gateway.HandlerFunc {
 	return m.ok(func(r *http.Request, c gateway.Caller) (_ any, err error) {
 		params, zone := r.URL.Query(), m.admin.zoneOf(r)
 		q := admin.QueueQuery{Tenant: c.Tenant, Function: params.Get("function")}
