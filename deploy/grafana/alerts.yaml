@@ -113,6 +113,15 @@ groups:
             The broker of source {{ $labels.tenant }}/{{ $labels.source }} in zone {{ $labels.zone }}
             may have lost messages.
 
+      # A call of another function can hold a slot for 15 minutes.
+      - alert: BacklogStalled
+        expr: max by (zone, tenant, function) (rubato_function_backlog_stalled_seconds) > 1200
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Calls of {{ $labels.tenant }}/{{ $labels.function }} are due in zone {{ $labels.zone }},
+            but none has run for 20 minutes.
+
       - alert: DeadLettersDropped
         expr: sum by (zone) (increase(rubato_dead_letters_dropped_total[10m])) > 0
         labels: {severity: warning}

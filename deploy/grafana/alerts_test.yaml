@@ -201,3 +201,17 @@ tests:
         exp_alerts:
           - exp_labels: {zone: d, severity: warning}
             exp_annotations: {summary: "Zone d is online, but lacks a deployment or another change."}
+
+  - name: a stalled backlog, and a long batch
+    interval: 1m
+    input_series:
+      - {series: 'rubato_function_backlog_stalled_seconds{zone="a", tenant="t", function="stuck"}', values: "0+60x30"}
+      - {series: 'rubato_function_backlog_stalled_seconds{zone="a", tenant="t", function="long"}', values: "0x30"}
+      - {series: 'rubato_function_backlog_oldest_seconds{zone="a", tenant="t", function="long"}', values: "0+60x30"}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: BacklogStalled}
+      - eval_time: 25m
+        alertname: BacklogStalled
+        exp_alerts:
+          - exp_labels: {zone: a, tenant: t, function: stuck, severity: warning}
+            exp_annotations: {summary: "Calls of t/stuck are due in zone a, but none has run for 20 minutes."}

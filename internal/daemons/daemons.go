@@ -149,7 +149,7 @@ func NewZone(ctx context.Context, cfg ZoneConfig, log *slog.Logger, hooks Hooks)
 			cfg.Zone.Zone, z.Daemon.Stats),
 		Linked: z.conn.linked(&cfg), CheckSpace: z.conn.checkSpace,
 		Loopback: tcp && at.IP.IsLoopback(), Tracer: z.traces.tracer(), Access: resources, HubKey: z.Daemon.HubKey.Sealing,
-		FindCall: z.Daemon.FindCall, Copying: z.Daemon.Catalog.Copying, Place: cfg.place(),
+		FindCall: z.Daemon.FindCall, Copying: z.Daemon.Catalog.Copying, Place: cfg.place(), Backlogs: z.Daemon.Backlogs,
 		AdmitAsync: func(ctx context.Context, inv *api.Invocation) error {
 			return deps.Async.Admit(ctx, z.Daemon.Catalog, inv)
 		},

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/zonesched/async"
 )
 
 func TestOnlyOperatorsSeeMetricsOfFunctions(t *testing.T) {
@@ -156,5 +158,25 @@ func BenchmarkScrapeOfFunctions(b *testing.B) {
 		} else {
 			b.ReportMetric(float64(w.Body.Len()), "bytes")
 		}
+	}
+}
+
+func TestBacklogsBeyondTheCapAreAggregated(t *testing.T) {
+	d := newFixture(t, "on")
+	deps := d.deps()
+	deps.Backlogs = func(context.Context) (all []async.Backlog, _ error) {
+		for i := range maxTracked + 2 {
+			age := time.Duration(i+1) * time.Second
+			all = append(all, async.Backlog{Function: fmt.Sprint("t/f", i), Calls: 3, Oldest: age, Stalled: age})
+		}
+		return all, nil
+	}
+	d.serve(t, deps)
+	for _, want := range []string{
+		`rubato_function_backlog_oldest_seconds{function="f2",tenant="t",zone="test"} 3`,
+		`rubato_function_backlog{function="(other)",tenant="(other)",zone="test"} 6`,
+		`rubato_function_backlog_stalled_seconds{function="(other)",tenant="(other)",zone="test"} 2`,
+	} {
+		d.want(d.do("GET", "/v1/metrics", opToken, ""), 200, want+"\n")
 	}
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/gateway/internal/httpio"
 	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/zonesched/admin"
+	"github.com/rubato-faas/rubato/zonesched/async"
 )
 
 // Deps are the parts that a gateway uses.
@@ -54,6 +55,8 @@ type Deps struct {
 	FindCall func(context.Context, admin.CallLookup) (*wire.Response, error)
 	// Copying reports whether a function waits for its code at this site, and whether it is public. It may be nil.
 	Copying func(id string) (pending, public bool)
+	// Backlogs returns those of the zone, if this scheduler leads it. It has a timeout, and may be nil.
+	Backlogs func(context.Context) ([]async.Backlog, error)
 	// Place is where the gateway is.
 	Place places.Place
 	// Loopback: only this machine reaches the gateway.
@@ -94,6 +97,9 @@ func New(cfg Config, deps Deps) (*Gateway, error) {
 	metrics, byFunction := newMetrics(deps.Registry, deps.Zone), newFunctionMetrics(deps.Zone)
 	byFunction.registry.MustRegister(leaderMetrics[[]zoneview.Limit]{deps.Zone, deps.Admin.LedLimits, reportLimits},
 		leaderMetrics[zoneview.ModelServers]{deps.Zone, deps.Admin.LedServers, reportServers})
+	if deps.Backlogs != nil {
+		byFunction.registry.MustRegister(leaderMetrics[[]async.Backlog]{deps.Zone, deps.Backlogs, reportBacklogs})
+	}
 	if deps.OperatorMetrics != nil {
 		byFunction.registry.MustRegister(deps.OperatorMetrics)
 	}

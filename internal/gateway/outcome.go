@@ -98,6 +98,7 @@ func (g *Gateway) AsyncAttempted(inv *api.Invocation, a *wire.Response, final bo
 	if counts.observeAttempt(a); final {
 		counts.outcomes.count(a.Code)
 	}
+	g.Calls.traceAttempt(inv, a)
 	rec, t := g.Calls.recorder, &a.Timing
 	o := rec.completed(inv, a, t.FetchMs+t.InitMs+t.RunMs) // its time in the queue is not a caller's latency
 	o.ID = cmp.Or(a.ID, inv.ID)
@@ -106,7 +107,7 @@ func (g *Gateway) AsyncAttempted(inv *api.Invocation, a *wire.Response, final bo
 			o.Status = wire.CallFailed
 		}
 	}
-	if o.Retried = !final; final && o.Status != wire.CallSucceeded {
+	if o.Retried = !final; final && o.Status != wire.CallSucceeded && a.Code != api.CodeCanceled {
 		o.DeadLetter = inv.ID
 	}
 	if n := callid.Attempt(inv.ID, a.ID); n > 1 || n == 1 && o.Retried {

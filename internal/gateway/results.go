@@ -35,6 +35,9 @@ func TimingHeaders(h http.Header, a *wire.Response) {
 		b = append(append(b, p.name...), ";dur="...)
 		b = strconv.AppendFloat(b, p.ms, 'f', 3, 64)
 	}
+	if t.BacklogMs > 0 {
+		b = fmt.Appendf(b, ", backlog;dur=%.3f", t.BacklogMs)
+	}
 	own := newHeaderSetter(h, 9)
 	own.set("Server-Timing", string(b))
 	if t.Zone != "" { // empty if no leader decided about the call

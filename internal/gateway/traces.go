@@ -14,6 +14,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 )
 
 // Names of attributes. OpenTelemetry may still rename those of faas.
@@ -27,6 +28,8 @@ const (
 	attrError      = "error.type"
 	attrTenant     = "rubato.tenant"
 	attrAsync      = "rubato.async"
+	attrAttempt    = "rubato.attempt"
+	attrBacklog    = "rubato.backlog_ms"
 )
 
 // startSpan begins the span of a call, which continues the caller's trace. The returned request has the span in its
@@ -49,6 +52,30 @@ func (s *Calls) startSpan(r *http.Request, began time.Time) *http.Request {
 	r.Header.Del("Tracestate") // belongs to the caller's trace; a span that continues it has it, too
 	w3c.Inject(ctx, headers)
 	return r.WithContext(ctx)
+}
+
+// traceAttempt emits the span of an asynchronous call's attempt that has just got its result, below that of the call's
+// submission. Calls that were canceled in the queue have none, since they come in tens of thousands.
+func (s *Calls) traceAttempt(inv *api.Invocation, a *wire.Response) {
+	t := &a.Timing
+	canceledInQueue := a.Code == api.CodeCanceled && t.Node == ""
+	if s.tracer == nil || inv.Trace == "" || canceledInQueue {
+		return
+	}
+	took := t.NetMs / 1000
+	for _, phase := range phasesOf(t) {
+		took += phase
+	}
+	attempt := *inv
+	n := callid.Attempt(inv.ID, a.ID)
+	if n > 0 { // otherwise a is the result of another call with its idempotency key
+		attempt.ID = a.ID
+	}
+	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": inv.Trace})
+	ctx, _ = s.tracer.Start(ctx, "call", trace.WithTimestamp(time.Now().Add(-seconds(took))),
+		trace.WithSpanKind(trace.SpanKindConsumer),
+		trace.WithAttributes(attr.Int(attrAttempt, max(n, 1)), attr.Float64(attrBacklog, t.BacklogMs)))
+	s.endSpan(ctx, &attempt, a)
 }
 
 // endSpan ends the span of a call that has this result, or that was queued if the result is nil.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
+	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/internal/gateway/gatewaytest"
 )
 
@@ -172,5 +173,23 @@ func TestTracesOfXRay(t *testing.T) {
 		if got := XRayTrace(http.Header{"X-Amzn-Trace-Id": {header}}); got != want {
 			t.Errorf("%q: %q, want %q", header, got, want)
 		}
+	}
+}
+
+func TestAttemptContinuesTheTraceOfItsSubmission(t *testing.T) {
+	d, spans := newTracedFixture(t)
+	g := d.serve(t, d.deps())
+	inv := &api.Invocation{ID: "a", Tenant: "acme", Function: "f", Trace: "00-" + callersTrace + "-" + callersSpan + "-01"}
+	g.AsyncAttempted(inv, &wire.Response{
+		ID: callid.Derive("a", callid.Retry(1)), Code: api.CodeFunction, Timing: wire.Timing{Node: "n1", RunMs: 4000},
+	}, true)
+	s, phases := take(t, spans)
+	if s.Parent.SpanID().String() != callersSpan || s.Status.Code != codes.Error || len(phases) != 1 ||
+		s.EndTime.Sub(s.StartTime) < 4*time.Second || !strings.Contains(attributesOf(&s), "rubato.attempt=2") {
+		t.Errorf("a failed retry: %+v, phases %v", s, phases)
+	}
+	g.AsyncAttempted(inv, &wire.Response{ID: "a", Code: api.CodeCanceled}, true)
+	if got := spans.GetSpans(); len(got) > 0 {
+		t.Errorf("a call that was canceled in the queue has the spans %v", got)
 	}
 }

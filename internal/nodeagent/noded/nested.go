@@ -37,9 +37,10 @@ type caller struct {
 	slots    chan struct{} // semaphore of maxNested
 
 	mu     sync.Mutex
-	depths map[string]int  // of the calls in progress, by ID
-	last   int             // depth of the call that completed last, or that the sandbox was started for
-	polled map[string]bool // paths of the results that it waits for, at most maxNested
+	depths map[string]int    // of the calls in progress, by ID
+	traces map[string]string // their api.Invocation.Trace
+	last   int               // depth of the call that completed last, or that the sandbox was started for
+	polled map[string]bool   // paths of the results that it waits for, at most maxNested
 }
 
 func (n *nested) newCaller(sandbox uint64, run *wire.Run) *caller {
@@ -48,7 +49,7 @@ func (n *nested) newCaller(sandbox uint64, run *wire.Run) *caller {
 	}
 	return &caller{
 		nested: n, sandbox: sandbox, slots: make(chan struct{}, maxNested), depths: map[string]int{},
-		last: run.Call.Depth, polled: map[string]bool{},
+		traces: map[string]string{}, last: run.Call.Depth, polled: map[string]bool{},
 		template: wire.NestedRequest{Node: n.cfg.Name, Tenant: run.Fn.Tenant, Function: run.Fn.Name, Version: run.Fn.Version},
 	}
 }
@@ -61,10 +62,12 @@ func (c *caller) begin(inv *api.Invocation) (end func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.depths[inv.ID] = inv.Depth
+	c.traces[inv.ID] = inv.Trace
 	return sync.OnceFunc(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.depths, inv.ID)
+		delete(c.traces, inv.ID)
 		c.last = inv.Depth
 	})
 }
@@ -102,6 +105,16 @@ func (c *caller) parent(id string) string {
 	return ""
 }
 
+// inheritTrace gives a request that names no trace that of its parent, if that is known.
+func (c *caller) inheritTrace(h http.Header, parent string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	namesTrace := h.Get("Traceparent") != "" || h.Get("X-Amzn-Trace-Id") != ""
+	if trace := c.traces[parent]; trace != "" && !namesTrace {
+		h.Set("Traceparent", trace)
+	}
+}
+
 func (c *caller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	select {
 	case c.slots <- struct{}{}:
@@ -113,6 +126,7 @@ func (c *caller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	m, named := c.template, r.Header.Get("X-Request-Id")
 	m.ID, m.Depth, m.Parent = rand.Text(), c.depth(named), c.parent(named)
+	c.inheritTrace(r.Header, m.Parent)
 	m.Method, m.Target, m.Header = r.Method, r.URL.RequestURI(), r.Header
 	delete(m.Header, "X-Request-Id") // the callee gets its own
 	if headBytes(r) > wire.MaxNestedHeadBytes {

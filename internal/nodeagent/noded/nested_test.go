@@ -40,6 +40,24 @@ func TestDepthOfNestedCalls(t *testing.T) {
 	want("after the last call", "", 7)
 }
 
+func TestNestedCallInheritsOnlyAKnownParentsTrace(t *testing.T) {
+	c := (&nested{cfg: &Config{}}).newCaller(1, callerRun(0))
+	c.begin(&api.Invocation{ID: "a", Trace: "parent's"})
+	for _, want := range []struct {
+		parent, trace string
+		header        http.Header
+	}{
+		{"a", "parent's", http.Header{}},
+		{"", "", http.Header{}},
+		{"a", "own", http.Header{"Traceparent": {"own"}}},
+		{"a", "", http.Header{"X-Amzn-Trace-Id": {"own"}}},
+	} {
+		if c.inheritTrace(want.header, want.parent); want.header.Get("Traceparent") != want.trace {
+			t.Errorf("%+v", want)
+		}
+	}
+}
+
 func TestParentOfNestedCalls(t *testing.T) {
 	c := (&nested{cfg: &Config{}}).newCaller(1, callerRun(0))
 	want := func(when, id, parent string) {
