@@ -119,6 +119,18 @@ func TestResendQueuesOnce(t *testing.T) {
 	}
 }
 
+func TestResentCallStartsANewChain(t *testing.T) {
+	s, q := New(DefaultConfig(), "z", memstore.New(1<<20)), &queue{}
+	inv := &api.Invocation{ID: "a", Tenant: "t", Function: "f", Async: true, Depth: api.MaxDepth}
+	_, err := s.Add(t.Context(), inv, nil, Letter{Code: api.CodeInvalid}, false)
+	must(t, err)
+	_, err = s.Resend(t.Context(), q, "t", "a")
+	must(t, err)
+	if depth := q.calls[0].Depth; depth != 0 {
+		t.Errorf("depth %d", depth)
+	}
+}
+
 func TestLetterThatNoCallCanTakeStays(t *testing.T) {
 	s, q := New(DefaultConfig(), "z", memstore.New(8<<20)), &queue{}
 	inv := &api.Invocation{ID: "a", Tenant: "t", Function: "f", Async: true}

@@ -72,6 +72,7 @@ func (s *Store) queue(ctx context.Context, q Queue, h *header, payload []byte) e
 	}
 	inv := callid.Again(&m.Call, resendPurpose)
 	inv.Version, inv.BudgetMs, inv.PayBytes = 0, 0, int64(len(payload))
+	inv.Depth = 0 // it starts a new chain
 	if len(payload) <= api.InlineBytes {
 		inv.Payload = payload
 		return q.InvokeAsync(ctx, inv)
