@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
@@ -129,14 +133,15 @@ func newResendLetters(g *globals) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "resend [ID...]", Short: "Queue the calls of dead letters again",
 		Long: `Queue the calls of dead letters again, and delete the letters. Each call gets a new ID and all its
-retries, and runs the version that its function's name or alias means now. It is safe to retry.`,
+retries, and runs the version that its function's name or alias means now. It is safe to retry. With --function,
+several are sent at once, unless the function has a concurrency limit, which promises their order.`,
 		Example: "  rubato dead-letters resend 01k5x3v0c8m2q7r9t4w6y8z0ab\n" +
 			"  rubato dead-letters resend --function charge",
 	}
-	const heading = "RESENT\tNEW CALL"
-	return forLetters(g, cmd, heading, func(ctx context.Context, s client.DeadLetterStore, id string) (string, error) {
+	resend := func(ctx context.Context, s client.DeadLetterStore, id string) (string, error) {
 		return s.Resend(ctx, id)
-	})
+	}
+	return forLetters(g, cmd, letterAction{heading: "RESENT\tNEW CALL", queues: true, do: resend})
 }
 
 func newDeleteLetters(g *globals) *cobra.Command {
@@ -145,17 +150,79 @@ func newDeleteLetters(g *globals) *cobra.Command {
 		Example: "  rubato dead-letters delete 01k5x3v0c8m2q7r9t4w6y8z0ab\n" +
 			"  rubato dead-letters delete --function charge",
 	}
-	return forLetters(g, cmd, "DELETED", func(ctx context.Context, s client.DeadLetterStore, id string) (string, error) {
+	remove := func(ctx context.Context, s client.DeadLetterStore, id string) (string, error) {
 		return "", s.Delete(ctx, id)
-	})
+	}
+	return forLetters(g, cmd, letterAction{heading: "DELETED", do: remove})
 }
 
-// forLetters makes cmd call do for the letters that it names. do may return the ID of a new call. The letters of a
-// function are listed first, so that a resent call that fails again is not resent again.
-func forLetters(
-	g *globals, cmd *cobra.Command, heading string,
-	do func(context.Context, client.DeadLetterStore, string) (string, error),
-) *cobra.Command {
+// letterRequests is how many dead letters are resent or deleted at once.
+const letterRequests = 8
+
+// letterAction is what a command does with each dead letter.
+type letterAction struct {
+	heading string
+	queues  bool // do queues a call, and returns its ID
+	do      func(context.Context, client.DeadLetterStore, string) (string, error)
+}
+
+// concurrency is 1 if the calls may be those of a function with a concurrency limit. function is "" if it is unknown.
+func (a letterAction) concurrency(ctx context.Context, c *client.Client, function string) int {
+	if !a.queues {
+		return letterRequests
+	}
+	if function != "" {
+		if controls, err := c.Controls(ctx, function); err == nil && controls.MaxRunning == nil {
+			return letterRequests
+		}
+	}
+	return 1
+}
+
+// letterOutcome is a dead letter that was handled, with the ID of its new call, if any.
+type letterOutcome struct {
+	ID   string `json:"id"`
+	Call string `json:"call,omitempty"`
+}
+
+// each handles letters until the first error, and returns the outcomes in the order of ids.
+func (a letterAction) each(
+	ctx context.Context, stderr io.Writer, c *client.Client, zone, function string, ids []string,
+) ([]letterOutcome, error) {
+	requests, failed := errgroup.WithContext(ctx)
+	requests.SetLimit(a.concurrency(ctx, c, function))
+	progress, end := countProgress(stderr)
+	var mu sync.Mutex
+	outcomes, done := make([]letterOutcome, len(ids)), 0
+	for i, id := range ids {
+		requests.Go(func() error {
+			if failed.Err() != nil { // after an error, only the requests in progress complete
+				return ctx.Err()
+			}
+			call, err := a.do(ctx, c.DeadLettersAt(zone), id)
+			mu.Lock()
+			defer mu.Unlock()
+			switch {
+			case function != "" && errors.Is(err, api.ErrTooLarge): // it would stop each attempt at the same place
+				fmt.Fprintf(stderr, "warning: dead letter %s stays: %v\n", id, err)
+			case err != nil:
+				return fmt.Errorf("dead letter %s, after %d of %d were done: %w", id, done, len(ids), err)
+			default:
+				outcomes[i] = letterOutcome{id, call}
+				done++
+				progress(done, len(ids))
+			}
+			return nil
+		})
+	}
+	err := requests.Wait()
+	end(err == nil)
+	return slices.DeleteFunc(outcomes, func(o letterOutcome) bool { return o.ID == "" }), err
+}
+
+// forLetters makes cmd handle the letters that it names. The letters of a function are listed first, so that a resent
+// call that fails again is not resent again.
+func forLetters(g *globals, cmd *cobra.Command, action letterAction) *cobra.Command {
 	var zone string
 	g.addZone(cmd, &zone)
 	function := cmd.Flags().String("function", "", "all dead letters of this function, instead of IDs")
@@ -176,23 +243,11 @@ func forLetters(
 				ids = append(ids, letters[i].ID)
 			}
 		}
-		type outcome struct {
-			ID   string `json:"id"`
-			Call string `json:"call,omitempty"`
+		done, err := action.each(ctx, cmd.ErrOrStderr(), c, zone, *function, ids)
+		if err != nil {
+			return err
 		}
-		done := []outcome{}
-		for _, id := range ids {
-			call, err := do(ctx, c.DeadLettersAt(zone), id)
-			if *function != "" && errors.Is(err, api.ErrTooLarge) { // it would stop each attempt at the same place
-				fmt.Fprintf(cmd.ErrOrStderr(), "warning: dead letter %s stays: %v\n", id, err)
-				continue
-			}
-			if err != nil {
-				return fmt.Errorf("dead letter %s, after %d of %d were done: %w", id, len(done), len(ids), err)
-			}
-			done = append(done, outcome{id, call})
-		}
-		return show(cmd, g.output, done, heading, func(row func(...any)) {
+		return show(cmd, g.output, done, action.heading, func(row func(...any)) {
 			for _, o := range done {
 				row(console.OneLine(o.ID), console.OneLine(o.Call))
 			}

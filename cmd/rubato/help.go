@@ -191,7 +191,7 @@ var groups = []struct {
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
 	{"Consume MQTT, Kafka and NATS", []string{"source"}},
 	{"Manage secrets", []string{"secret", "secrets"}},
-	{"Retry and chain asynchronous calls", []string{"async", "dead-letters"}},
+	{"Retry and chain asynchronous calls", []string{"async", "queue", "dead-letters"}},
 	{"Manage tenants and access", []string{"tenant", "token", "issuer", "usage", "audit"}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
 	{"Inspect and control scheduling", []string{

@@ -267,13 +267,3 @@ In every output format, the exit code is 3 if the function failed and 1 if the c
 		}),
 	}
 }
-
-func newCancel(g *globals) *cobra.Command {
-	return &cobra.Command{
-		Use: "cancel ID", Short: "Cancel a queued or running call", Args: cobra.ExactArgs(1),
-		Example: "  rubato cancel 01k9...",
-		RunE: g.run(func(ctx context.Context, _ *cobra.Command, c *client.Client, a []string) error {
-			return c.Cancel(ctx, a[0])
-		}),
-	}
-}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"sync/atomic"
+	"time"
 
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
@@ -41,4 +42,18 @@ func showProgress(w io.Writer) (show func(n, total int, doing string), done func
 		}
 		p.Wait()
 	}
+}
+
+// countProgress is showProgress for many small steps. Without a terminal, it prints a line every few seconds, so a
+// short task prints none. It is not safe for concurrent use.
+func countProgress(w io.Writer) (count func(n, total int), done func(ok bool)) {
+	const lineInterval = 2 * time.Second
+	show, done := showProgress(w)
+	terminal, last := console.IsTerminal(w), time.Now()
+	return func(n, total int) {
+		if terminal || time.Since(last) >= lineInterval {
+			last = time.Now()
+			show(n, total, fmt.Sprintf("%d of %d", n, total))
+		}
+	}, done
 }
