@@ -42,6 +42,8 @@ type AsyncPolicy struct {
 	// OnSuccess and OnFailure are functions of the same tenant to call next, as NAME or NAME:QUALIFIER.
 	OnSuccess string `msgpack:"s,omitempty" json:"on_success,omitempty"`
 	OnFailure string `msgpack:"f,omitempty" json:"on_failure,omitempty"`
+	// Then makes each call the root of a Group, and names the function of its final call likewise.
+	Then string `msgpack:"t,omitempty" json:"then,omitempty"`
 }
 
 // DefaultRetryDelay is the wait before the first retry if the policy names none.
@@ -67,7 +69,7 @@ func (c *Controls) Validate() error {
 		"retry delay of %d ms: want at most %v", a.RetryDelayMs, MaxRetryDelay)
 	v.Require(a.MaxAgeMs >= 0 && a.MaxAgeMs <= MaxAsyncAge.Milliseconds(),
 		"maximum age of %d ms: want at most %v", a.MaxAgeMs, MaxAsyncAge)
-	for _, next := range []string{a.OnSuccess, a.OnFailure} {
+	for _, next := range []string{a.OnSuccess, a.OnFailure, a.Then} {
 		if next != "" {
 			v.Add(CheckTarget(next))
 		}

@@ -5,6 +5,8 @@ type QueueFilter struct {
 	// Tenant is set by the gateway, from the caller's token.
 	Tenant   string `json:"tenant,omitempty"`
 	Function string `json:"function,omitempty"`
+	// Group selects the calls of a group and of its inner groups, instead of a function's.
+	Group string `json:"group,omitempty"`
 }
 
 // QueuePage is a part of a zone's queue of asynchronous calls.
@@ -24,8 +26,11 @@ type QueuePage struct {
 type QueuedCall struct {
 	ID       string `json:"id"`
 	Function string `json:"function"`
-	// State is "waiting" for its turn, "delayed" by a backoff, "running", "finishing" or "canceling".
-	State      string `json:"state"`
+	// State is "waiting" for its turn, "delayed" by a backoff, "held" until its group is done, "running", "finishing" or
+	// "canceling".
+	State string `json:"state"`
+	// Group is the innermost group of which the call is the root, the final call or a member.
+	Group      string `json:"group,omitempty"`
 	AcceptedMs int64  `json:"accepted_ms"` // Unix time
 	// Retries counts the attempts that the function has failed. DueMs is the Unix time at which a delay ends.
 	Retries int   `json:"retries"`

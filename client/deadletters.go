@@ -23,21 +23,32 @@ type DeadLetter struct {
 	Response     string   `json:"response,omitempty"`
 	PayloadBytes int64    `json:"payload_bytes"`
 	Inputs       []string `json:"inputs,omitempty"`
+	// Groups are those that have failed with the call, outermost first. It is the final call of After, if that is set.
+	Groups []string `json:"groups,omitempty"`
+	After  string   `json:"after,omitempty"`
 }
 
 // DeadLetterStore has the dead letters of one place: the hub, a region or an edge site.
 type DeadLetterStore struct {
 	client *Client
 	path   string
+	group  string
 }
 
 // DeadLettersAt returns the dead letters at the place of a zone, or with "" at that of the gateway. Only gateways of
 // the hub and of regions reach other places.
 func (c *Client) DeadLettersAt(zone string) DeadLetterStore {
 	if zone == "" {
-		return DeadLetterStore{c, "/v1/dead-letters"}
+		return DeadLetterStore{client: c, path: "/v1/dead-letters"}
 	}
-	return DeadLetterStore{c, "/v1/zones/" + url.PathEscape(zone) + "/dead-letters"}
+	return DeadLetterStore{client: c, path: "/v1/zones/" + url.PathEscape(zone) + "/dead-letters"}
+}
+
+// InGroup returns a store whose List has only the letters of a group and of its inner groups. s must be that of the
+// group's zone.
+func (s DeadLetterStore) InGroup(id string) DeadLetterStore {
+	s.group = id
+	return s
 }
 
 func (s DeadLetterStore) pathOf(id, rest string) string {
@@ -51,7 +62,11 @@ func (s DeadLetterStore) List(ctx context.Context, function, after string) (_ []
 		DeadLetters []DeadLetter `json:"dead_letters"`
 		Next        string       `json:"next"`
 	}
-	err := s.client.get(ctx, s.path+"?"+url.Values{"function": {function}, "after": {after}}.Encode(), &page)
+	params := url.Values{"function": {function}, "after": {after}}
+	if s.group != "" {
+		params.Set("group", s.group)
+	}
+	err := s.client.get(ctx, s.path+"?"+params.Encode(), &page)
 	return page.DeadLetters, page.Next, err
 }
 
@@ -72,10 +87,19 @@ func (s DeadLetterStore) Payload(ctx context.Context, id string) ([]byte, error)
 
 // Resend queues the call of a letter again, deletes the letter, and returns the new call's ID. It is safe to retry.
 func (s DeadLetterStore) Resend(ctx context.Context, id string) (string, error) {
+	return s.resend(ctx, s.pathOf(id, "/resend"))
+}
+
+// ResendIncomplete is Resend, but the final call of a group then runs although members have failed.
+func (s DeadLetterStore) ResendIncomplete(ctx context.Context, id string) (string, error) {
+	return s.resend(ctx, s.pathOf(id, "/resend?incomplete=true"))
+}
+
+func (s DeadLetterStore) resend(ctx context.Context, path string) (string, error) {
 	var out struct {
 		ID string `json:"id"`
 	}
-	err := s.client.json(ctx, request{method: http.MethodPost, path: s.pathOf(id, "/resend"), idempotent: true}, &out)
+	err := s.client.json(ctx, request{method: http.MethodPost, path: path, idempotent: true}, &out)
 	return out.ID, err
 }
 

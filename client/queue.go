@@ -10,7 +10,7 @@ import (
 )
 
 func queueParams(zone string, f api.QueueFilter) url.Values {
-	return url.Values{"zone": {zone}, "function": {f.Function}}
+	return url.Values{"zone": {zone}, "function": {f.Function}, "group": {f.Group}}
 }
 
 // Queue returns a page of the unfinished asynchronous calls in a zone, oldest first. zone is "" for the gateway's.
@@ -26,8 +26,8 @@ func (c *Client) Queue(
 	return get[api.QueuePage](ctx, c, "/v1/queue?"+params.Encode())
 }
 
-// CancelQueue cancels all unfinished asynchronous calls of f.Function in a zone. None starts after it returns, and
-// none leaves a dead letter. Their removal continues until Canceling is 0 in the result of Queue.
+// CancelQueue cancels all unfinished asynchronous calls of f.Function or f.Group in a zone. None starts after it
+// returns, and none leaves a dead letter. Their removal continues until Canceling is 0 in Queue's result.
 func (c *Client) CancelQueue(ctx context.Context, zone string, f api.QueueFilter) (page api.QueuePage, err error) {
 	r := request{method: http.MethodDelete, path: "/v1/queue?" + queueParams(zone, f).Encode(), idempotent: true}
 	err = c.json(ctx, r, &page)

@@ -35,6 +35,8 @@ type NestedRequest struct {
 	Depth    int    `msgpack:"d"`
 	// Parent is the ID of that call, if the node can tell.
 	Parent string `msgpack:"p,omitempty"`
+	// Group is what an asynchronous call joins.
+	Group *api.Group `msgpack:"g,omitempty"`
 
 	Method string         `msgpack:"m"`
 	Target string         `msgpack:"u"` // path and query, percent-encoded
@@ -50,6 +52,8 @@ type NestedResponse struct {
 	Status  int            `msgpack:"s"`
 	Header  api.HTTPHeader `msgpack:"h"`
 	Body    NestedBody     `msgpack:"b"`
+	// Joined confirms NestedRequest.Group.
+	Joined bool `msgpack:"j,omitempty"`
 }
 
 // NestedBody is a body of at most api.MaxPayloadBytes. One above api.InlineBytes is Stored: see objectstore.PutNested.

@@ -22,7 +22,8 @@ func newAsync(g *globals) *cobra.Command {
 		Use: "async NAME", Short: "Show or change a function's retries and destinations", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: g.functionNames,
 		Long: `Show or change what follows the asynchronous calls of a function, without deploying it. The settings apply
-to all versions, and to calls that are already queued. Settings that you do not specify stay as they are.
+to all versions, and all but --then also to calls that are already queued. Settings that you do not specify stay as
+they are.
 
 Calls that fail their last attempt are kept: see "rubato dead-letters".`,
 		Example: "  rubato async charge --retries 3 --retry-delay 10s\n" +
@@ -50,7 +51,7 @@ Calls that fail their last attempt are kept: see "rubato dead-letters".`,
 	return cmd
 }
 
-const asyncHeading = "RETRIES\tRETRY DELAY\tMAX AGE\tON SUCCESS\tON FAILURE"
+const asyncHeading = "RETRIES\tRETRY DELAY\tMAX AGE\tON SUCCESS\tON FAILURE\tTHEN"
 
 func asyncRow(p api.AsyncPolicy) rowsFunc {
 	age := "-"
@@ -58,7 +59,7 @@ func asyncRow(p api.AsyncPolicy) rowsFunc {
 		age = (time.Duration(p.MaxAgeMs) * time.Millisecond).String()
 	}
 	return oneRow(p.Retries, cmp.Or(time.Duration(p.RetryDelayMs)*time.Millisecond, api.DefaultRetryDelay), age,
-		cmp.Or(p.OnSuccess, "-"), cmp.Or(p.OnFailure, "-"))
+		cmp.Or(p.OnSuccess, "-"), cmp.Or(p.OnFailure, "-"), cmp.Or(p.Then, "-"))
 }
 
 // printAsync prints a function's policy, if it has one.

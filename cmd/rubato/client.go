@@ -84,7 +84,7 @@ func addClientCommands(root *cobra.Command, getenv func(string) string) {
 		newSecret(g), newSecrets(g),
 		newTenant(g), newToken(g), newIssuer(g),
 		newUsage(g),
-		newAsync(g), newQueue(g), newDeadLetters(g),
+		newAsync(g), newMap(g), newGroup(g), newQueue(g), newDeadLetters(g),
 	}
 	root.AddCommand(cmds...)
 	for _, c := range runnable(cmds) {

@@ -2,18 +2,12 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sync/errgroup"
 
-	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/client"
 	"github.com/rubato-faas/rubato/internal/base/console"
 )
@@ -27,7 +21,7 @@ func newDeadLetters(g *globals) *cobra.Command {
 }
 
 func newListLetters(g *globals) *cobra.Command {
-	var zone, function, after string
+	var zone, function, group, after string
 	limit := 100
 	cmd := &cobra.Command{
 		Use: "dead-letters", Short: "List, resend or delete failed asynchronous calls", Args: known,
@@ -41,7 +35,10 @@ selects the place of that zone, also a site that only dials out.`,
 			if limit < 0 {
 				return usage("--limit %d: want 0 or more", limit)
 			}
-			letters, next, err := listLetters(ctx, c.DeadLettersAt(zone), function, after, limit)
+			if err := locateGroup(ctx, c, &zone, &group); err != nil {
+				return err
+			}
+			letters, next, err := listLetters(ctx, c.DeadLettersAt(zone).InGroup(group), function, after, limit)
 			if err != nil {
 				return err
 			}
@@ -61,6 +58,7 @@ selects the place of that zone, also a site that only dials out.`,
 	}
 	g.addZone(cmd, &zone)
 	cmd.Flags().StringVar(&function, "function", "", "list only the dead letters of this function")
+	cmd.Flags().StringVar(&group, "group", "", "list only the dead letters of this group")
 	cmd.Flags().StringVar(&after, "after", "", "list only IDs that sort after this one")
 	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of dead letters to list (0: all)")
 	return cmd
@@ -114,7 +112,7 @@ func newShowLetter(g *globals) *cobra.Command {
 			for _, field := range [][2]string{
 				{"function", letterTarget(&l)}, {"failed", failedAt(&l) + " in zone " + l.Zone},
 				{"attempts", fmt.Sprint(l.Attempts)}, {"code", string(l.Code)}, {"reason", l.Reason},
-				{"response", l.Response}, {"inputs", strings.Join(l.Inputs, ", ")},
+				{"response", l.Response}, {"inputs", strings.Join(l.Inputs, ", ")}, {"groups", strings.Join(l.Groups, ", ")},
 				{"payload", console.Size(l.PayloadBytes) + " (--payload prints it)"},
 			} {
 				if field[1] != "" {
@@ -126,132 +124,5 @@ func newShowLetter(g *globals) *cobra.Command {
 	}
 	g.addZone(cmd, &zone)
 	cmd.Flags().BoolVar(&payload, "payload", false, "print only the payload, as it was sent")
-	return cmd
-}
-
-func newResendLetters(g *globals) *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "resend [ID...]", Short: "Queue the calls of dead letters again",
-		Long: `Queue the calls of dead letters again, and delete the letters. Each call gets a new ID and all its
-retries, and runs the version that its function's name or alias means now. It is safe to retry. With --function,
-several are sent at once, unless the function has a concurrency limit, which promises their order.`,
-		Example: "  rubato dead-letters resend 01k5x3v0c8m2q7r9t4w6y8z0ab\n" +
-			"  rubato dead-letters resend --function charge",
-	}
-	resend := func(ctx context.Context, s client.DeadLetterStore, id string) (string, error) {
-		return s.Resend(ctx, id)
-	}
-	return forLetters(g, cmd, letterAction{heading: "RESENT\tNEW CALL", queues: true, do: resend})
-}
-
-func newDeleteLetters(g *globals) *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "delete [ID...]", Aliases: []string{"rm"}, Short: "Delete dead letters",
-		Example: "  rubato dead-letters delete 01k5x3v0c8m2q7r9t4w6y8z0ab\n" +
-			"  rubato dead-letters delete --function charge",
-	}
-	remove := func(ctx context.Context, s client.DeadLetterStore, id string) (string, error) {
-		return "", s.Delete(ctx, id)
-	}
-	return forLetters(g, cmd, letterAction{heading: "DELETED", do: remove})
-}
-
-// letterRequests is how many dead letters are resent or deleted at once.
-const letterRequests = 8
-
-// letterAction is what a command does with each dead letter.
-type letterAction struct {
-	heading string
-	queues  bool // do queues a call, and returns its ID
-	do      func(context.Context, client.DeadLetterStore, string) (string, error)
-}
-
-// concurrency is 1 if the calls may be those of a function with a concurrency limit. function is "" if it is unknown.
-func (a letterAction) concurrency(ctx context.Context, c *client.Client, function string) int {
-	if !a.queues {
-		return letterRequests
-	}
-	if function != "" {
-		if controls, err := c.Controls(ctx, function); err == nil && controls.MaxRunning == nil {
-			return letterRequests
-		}
-	}
-	return 1
-}
-
-// letterOutcome is a dead letter that was handled, with the ID of its new call, if any.
-type letterOutcome struct {
-	ID   string `json:"id"`
-	Call string `json:"call,omitempty"`
-}
-
-// each handles letters until the first error, and returns the outcomes in the order of ids.
-func (a letterAction) each(
-	ctx context.Context, stderr io.Writer, c *client.Client, zone, function string, ids []string,
-) ([]letterOutcome, error) {
-	requests, failed := errgroup.WithContext(ctx)
-	requests.SetLimit(a.concurrency(ctx, c, function))
-	progress, end := countProgress(stderr)
-	var mu sync.Mutex
-	outcomes, done := make([]letterOutcome, len(ids)), 0
-	for i, id := range ids {
-		requests.Go(func() error {
-			if failed.Err() != nil { // after an error, only the requests in progress complete
-				return ctx.Err()
-			}
-			call, err := a.do(ctx, c.DeadLettersAt(zone), id)
-			mu.Lock()
-			defer mu.Unlock()
-			switch {
-			case function != "" && errors.Is(err, api.ErrTooLarge): // it would stop each attempt at the same place
-				fmt.Fprintf(stderr, "warning: dead letter %s stays: %v\n", id, err)
-			case err != nil:
-				return fmt.Errorf("dead letter %s, after %d of %d were done: %w", id, done, len(ids), err)
-			default:
-				outcomes[i] = letterOutcome{id, call}
-				done++
-				progress(done, len(ids))
-			}
-			return nil
-		})
-	}
-	err := requests.Wait()
-	end(err == nil)
-	return slices.DeleteFunc(outcomes, func(o letterOutcome) bool { return o.ID == "" }), err
-}
-
-// forLetters makes cmd handle the letters that it names. The letters of a function are listed first, so that a resent
-// call that fails again is not resent again.
-func forLetters(g *globals, cmd *cobra.Command, action letterAction) *cobra.Command {
-	var zone string
-	g.addZone(cmd, &zone)
-	function := cmd.Flags().String("function", "", "all dead letters of this function, instead of IDs")
-	cmd.Annotations = map[string]string{noTimeout: "yes"} // thousands of letters take minutes
-	cmd.Args = func(cmd *cobra.Command, ids []string) error {
-		if (*function == "") == (len(ids) == 0) {
-			return usage("want either IDs or --function (see %s --help)", cmd.CommandPath())
-		}
-		return nil
-	}
-	cmd.RunE = g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, ids []string) (err error) {
-		if *function != "" {
-			letters, _, err := listLetters(ctx, c.DeadLettersAt(zone), *function, "", 0)
-			if err != nil {
-				return err
-			}
-			for i := range letters {
-				ids = append(ids, letters[i].ID)
-			}
-		}
-		done, err := action.each(ctx, cmd.ErrOrStderr(), c, zone, *function, ids)
-		if err != nil {
-			return err
-		}
-		return show(cmd, g.output, done, action.heading, func(row func(...any)) {
-			for _, o := range done {
-				row(console.OneLine(o.ID), console.OneLine(o.Call))
-			}
-		})
-	})
 	return cmd
 }

@@ -72,7 +72,7 @@ var flagGroups = map[string][]flagGroup{"rubato deploy": {
 	{"Scheduling", "min-warm max-running deadline share only-zone anywhere tag accelerator affinity-from idempotent " +
 		"price-weight miss-weight no-delay no-prewarm no-replace no-sketch eager-forwarding forward-first-calls " +
 		"finish-abandoned"},
-	{"Asynchronous calls", "retries retry-delay max-age on-success on-failure"},
+	{"Asynchronous calls", "retries retry-delay max-age on-success on-failure then"},
 }}
 
 func printFlags(w io.Writer, cmd *cobra.Command, width int) {
@@ -191,7 +191,7 @@ var groups = []struct {
 	{"Run functions on a schedule", []string{"schedule", "schedules"}},
 	{"Consume MQTT, Kafka and NATS", []string{"source"}},
 	{"Manage secrets", []string{"secret", "secrets"}},
-	{"Retry and chain asynchronous calls", []string{"async", "queue", "dead-letters"}},
+	{"Retry and chain asynchronous calls", []string{"async", "map", "group", "queue", "dead-letters"}},
 	{"Manage tenants and access", []string{"tenant", "token", "issuer", "usage", "audit"}},
 	{"Manage input objects", []string{"put", "get", "objects", "rm"}},
 	{"Inspect and control scheduling", []string{

@@ -27,6 +27,9 @@ func newQueue(g *globals) *cobra.Command {
 that its gateways have accepted.`,
 		Example: "  rubato queue\n  rubato queue --function page --limit 1000 -o json",
 		RunE: g.run(func(ctx context.Context, cmd *cobra.Command, c *client.Client, _ []string) error {
+			if err := locateGroup(ctx, c, &zone, &filter.Group); err != nil {
+				return err
+			}
 			page, err := c.Queue(ctx, zone, filter, after, limit)
 			if err != nil {
 				return err
@@ -49,6 +52,7 @@ that its gateways have accepted.`,
 	}
 	g.addZone(cmd, &zone)
 	cmd.Flags().StringVar(&filter.Function, "function", "", "list only the calls of this function")
+	cmd.Flags().StringVar(&filter.Group, "group", "", "list only the calls of this group")
 	cmd.Flags().StringVar(&after, "after", "", "continue at this cursor, which the previous page has printed")
 	cmd.Flags().IntVar(&limit, "limit", limit, "maximum number of calls to list, up to 1000")
 	return cmd
@@ -58,17 +62,17 @@ func newCancel(g *globals) *cobra.Command {
 	var zone string
 	var filter api.QueueFilter
 	cmd := &cobra.Command{
-		Use: "cancel [ID]", Short: "Cancel a call, or a function's asynchronous calls",
+		Use: "cancel [ID]", Short: "Cancel a call, a group, or a function's queued calls",
 		Long: `Cancel a queued or running call. With --function, cancel all asynchronous calls of a function that one
-zone has accepted so far. None of them starts afterwards, and they leave no dead letters. The command then waits for
-their removal, which continues if it is interrupted.`,
+zone has accepted so far. With --group, cancel all calls of a group. None of them starts afterwards, and they leave
+no dead letters. The command then waits for their removal, which continues if it is interrupted.`,
 		Example:     "  rubato cancel 01k9...\n  rubato cancel --function page",
 		Annotations: map[string]string{noTimeout: "yes"}, // removing a large backlog takes minutes
 		Args: func(cmd *cobra.Command, ids []string) error {
-			single := len(ids) == 1 && filter.Function == "" && zone == ""
-			bulk := len(ids) == 0 && filter.Function != ""
+			single := len(ids) == 1 && filter == api.QueueFilter{} && zone == ""
+			bulk := len(ids) == 0 && (filter.Function == "") != (filter.Group == "")
 			if !single && !bulk {
-				return usage("want either one ID, or --function with an optional --zone (see %s --help)", cmd.CommandPath())
+				return usage("want one ID without --zone, or else --function or --group (see %s --help)", cmd.CommandPath())
 			}
 			return nil
 		},
@@ -85,6 +89,7 @@ their removal, which continues if it is interrupted.`,
 	}
 	g.addZone(cmd, &zone)
 	cmd.Flags().StringVar(&filter.Function, "function", "", "all asynchronous calls of this function, instead of an ID")
+	cmd.Flags().StringVar(&filter.Group, "group", "", "all calls of this group, instead of an ID")
 	return cmd
 }
 
@@ -92,6 +97,9 @@ their removal, which continues if it is interrupted.`,
 func cancelQueue(
 	ctx context.Context, cmd *cobra.Command, c *client.Client, zone string, filter api.QueueFilter,
 ) (total int, err error) {
+	if filter.Group != "" {
+		return cancelGroup(ctx, cmd.ErrOrStderr(), c, zone, filter.Group)
+	}
 	page, err := c.CancelQueue(ctx, zone, filter)
 	if err != nil {
 		return 0, err

@@ -46,7 +46,7 @@ func TestLettersAreResentTogetherUnlessALimitPromisesOrder(t *testing.T) {
 			case "/v1/functions/f":
 				body = function
 			case "/v1/dead-letters":
-				body = `{"dead_letters": [{"id": "a"}, {"id": "b"}]}`
+				body = `{"dead_letters": [{"id": "a", "function": "f"}, {"id": "b", "function": "f"}]}`
 			case "/v1/dead-letters/a/resend":
 				select {
 				case <-second:
@@ -61,5 +61,22 @@ func TestLettersAreResentTogetherUnlessALimitPromisesOrder(t *testing.T) {
 		if overtaken != concurrent {
 			t.Errorf("function %s: the second letter overtook the first: %v", function, overtaken)
 		}
+	}
+}
+
+func TestGroupIsResentFromTheInsideOut(t *testing.T) {
+	var resent []string
+	runAgainst(t, func(w http.ResponseWriter, r *http.Request) {
+		body := `{"id": "batch", "zone": "z"}`
+		if r.URL.Path == "/v1/zones/z/dead-letters" && r.URL.Query().Get("group") == "batch" {
+			body = `{"dead_letters": [{"id": "report", "groups": ["batch"], "after": "batch"},
+				{"id": "join", "groups": ["batch", "doc"], "after": "doc"}, {"id": "page", "groups": ["batch", "doc"]}]}`
+		} else if r.Method == http.MethodPost {
+			resent = append(resent, strings.Split(r.URL.Path, "/")[5])
+		}
+		_, _ = io.WriteString(w, body)
+	}, "dead-letters resend --group batch")
+	if fmt.Sprint(resent) != "[page join report]" {
+		t.Errorf("resent %v", resent)
 	}
 }

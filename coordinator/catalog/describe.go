@@ -121,7 +121,7 @@ func unlessZero[T comparable](v T) string {
 // controlKeys are the controls that each kind of command sets.
 var controlKeys = map[Kind][]string{
 	SetMaxRunning: {"max-running"}, SetPrivate: {"private"},
-	SetAsync: {"retries", "retry-delay", "max-age", "on-success", "on-failure"},
+	SetAsync: {"retries", "retry-delay", "max-age", "on-success", "on-failure", "then"},
 }
 
 func controlValues(c *api.Controls) values {
@@ -129,7 +129,7 @@ func controlValues(c *api.Controls) values {
 		"private": strconv.FormatBool(c.Private), "retries": strconv.Itoa(c.Async.Retries),
 		"retry-delay": unlessZero(time.Duration(c.Async.RetryDelayMs) * time.Millisecond),
 		"max-age":     unlessZero(time.Duration(c.Async.MaxAgeMs) * time.Millisecond),
-		"on-success":  c.Async.OnSuccess, "on-failure": c.Async.OnFailure,
+		"on-success":  c.Async.OnSuccess, "on-failure": c.Async.OnFailure, "then": c.Async.Then,
 	}
 	for _, mark := range setting.Marks {
 		v[mark.Key] = strconv.FormatBool(mark.IsOn(c))

@@ -46,7 +46,8 @@ func (f *FunctionVersions) size() int {
 	for i := range f.Aliases {
 		n += len(f.Aliases[i].Name) + len(f.Aliases[i].Description) + 32
 	}
-	return n + 8*len(f.Published) + len(f.Controls.Async.OnSuccess) + len(f.Controls.Async.OnFailure)
+	async := &f.Controls.Async
+	return n + 8*len(f.Published) + len(async.OnSuccess) + len(async.OnFailure) + len(async.Then)
 }
 
 func (c *Catalog) putFunction(index uint64, cmd *Command) Result {

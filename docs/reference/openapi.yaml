@@ -104,6 +104,58 @@ paths:
         '507': {$ref: '#/components/responses/CallError', description: Not enough disk space to store the call.}
         default: {$ref: '#/components/responses/CallError'}
 
+  /v1/functions/{name}/map:
+    post:
+      operationId: mapFunction
+      tags: [Calls]
+      summary: Queue a group with one asynchronous call for each line
+      description: >-
+        Responds when all calls are on disk. After an error, some may be queued, but not the final call.
+        A retry in the same zone, with the same idempotency key and body, queues only those that are missing.
+      parameters:
+        - {name: name, in: path, required: true, description: '`NAME`, or `NAME:QUALIFIER`.', schema: {type: string}}
+        - {name: then, in: query, description: Function to call once after all of them., schema: {type: string}}
+        - {name: Idempotency-Key, in: header, schema: {type: string}}
+      requestBody:
+        description: Up to 10,000 lines and 6 MiB. Each line that is not empty is a JSON value.
+        required: true
+        content: {application/jsonl: {schema: {type: string}}}
+      responses:
+        '202':
+          description: The group.
+          content: {application/json: {schema: {$ref: '#/components/schemas/GroupStatus'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such function.}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/groups/{id}:
+    parameters:
+      - {name: id, in: path, required: true, description: ID of a batch or of a root call., schema: {type: string}}
+      - {name: zone, in: query, description: 'Its zone. Without it, all zones are asked.', schema: {type: string}}
+    get:
+      operationId: getGroup
+      tags: [Calls]
+      summary: Get the progress of a group
+      responses:
+        '200':
+          description: The group.
+          content: {application/json: {schema: {$ref: '#/components/schemas/GroupStatus'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such group.}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: cancelGroup
+      tags: [Calls]
+      summary: Cancel all calls of a group
+      description: None of them starts after the response. Their removal continues until `pending` is 0.
+      responses:
+        '200':
+          description: The group, before the removal. One that has succeeded is not canceled.
+          content: {application/json: {schema: {$ref: '#/components/schemas/GroupStatus'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/Error', description: No such group.}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/functions/{name}/s3-events:
     post:
       operationId: queueS3Events
@@ -1244,6 +1296,7 @@ paths:
       summary: List a zone's unfinished asynchronous calls
       parameters:
         - {name: function, in: query, description: Only those of this function., schema: {type: string}}
+        - {name: group, in: query, description: Only those of this group., schema: {type: string}}
         - {name: after, in: query, description: The value of `next` in the previous page., schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - $ref: '#/components/parameters/Zone'
@@ -1261,7 +1314,8 @@ paths:
         None of them starts after the response, and running ones are stopped. They leave no dead letters.
         Later calls are not affected. The removal continues in the background, until `canceling` in the list is 0.
       parameters:
-        - {name: function, in: query, required: true, schema: {type: string}}
+        - {name: function, in: query, description: Required without `group`., schema: {type: string}}
+        - {name: group, in: query, description: Cancel this group instead., schema: {type: string}}
         - $ref: '#/components/parameters/Zone'
       responses:
         '200':
@@ -1278,6 +1332,7 @@ paths:
       summary: List the site's dead letters
       parameters:
         - {name: function, in: query, description: Only those of this function., schema: {type: string}}
+        - {name: group, in: query, description: Only those of this group., schema: {type: string}}
         - {name: after, in: query, description: Continue after this ID., schema: {type: string}}
         - {name: total, in: query, description: Also count all pages., schema: {type: boolean}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
@@ -1332,6 +1387,7 @@ paths:
       summary: Queue the call of a dead letter again
       description: Deletes the dead letter. Repeating the request within an hour returns the same call.
       parameters:
+        - {name: incomplete, in: query, description: Run a final call despite failures., schema: {type: boolean}}
         - {name: id, in: path, required: true, description: ID of the failed call., schema: {type: string}}
       responses:
         '202':
@@ -1351,6 +1407,7 @@ paths:
       parameters:
         - {name: zone, in: path, required: true, description: A zone of the place., schema: {type: string}}
         - {name: function, in: query, description: Only those of this function., schema: {type: string}}
+        - {name: group, in: query, description: Only those of this group., schema: {type: string}}
         - {name: after, in: query, description: Continue after this ID., schema: {type: string}}
         - {name: total, in: query, description: Also count all pages., schema: {type: boolean}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
@@ -1407,6 +1464,7 @@ paths:
       summary: Queue the call of a dead letter again at another place
       description: Deletes the dead letter. Repeating the request within an hour returns the same call.
       parameters:
+        - {name: incomplete, in: query, description: Run a final call despite failures., schema: {type: boolean}}
         - {name: zone, in: path, required: true, description: A zone of the place., schema: {type: string}}
         - {name: id, in: path, required: true, description: ID of the failed call., schema: {type: string}}
       responses:
@@ -3448,6 +3506,7 @@ components:
         max_age_ms: {type: integer, format: int64, description: Age after which no attempt starts; default none.}
         on_success: {type: string, description: 'The function to call next, as NAME or NAME:QUALIFIER.'}
         on_failure: {type: string, description: The same after the last failed attempt.}
+        then: {type: string, description: The function to call once when a call and all calls below it have succeeded.}
     ConcurrencyLimit:
       description: A function's concurrency limit.
       type: object
@@ -3514,6 +3573,19 @@ components:
         response: {type: string, description: The first 4 KiB of what the function returned last.}
         payload_bytes: {type: integer}
         inputs: {type: array, items: {type: string}, description: Keys of input objects.}
+        groups: {type: array, items: {type: string}, description: 'Its groups, outermost first.'}
+        after: {type: string, description: The group of which it is the final call.}
+    GroupStatus:
+      type: object
+      required: [id, zone, pending, failed, lost, canceled]
+      properties:
+        id: {type: string}
+        zone: {type: string}
+        pending: {type: integer, description: 'Unfinished calls, including root, final call and inner groups.'}
+        failed: {type: integer, description: 'Calls that have become dead letters, and have not succeeded since.'}
+        lost: {type: boolean, description: 'A call was canceled, or has failed without a dead letter.'}
+        canceled: {type: boolean, description: The whole group was canceled.}
+        then: {type: string, description: 'ID of the final call, while that is queued or has a result.'}
     QueuePage:
       type: object
       required: [calls, total, canceling]
@@ -3529,7 +3601,8 @@ components:
       properties:
         id: {type: string}
         function: {type: string}
-        state: {type: string, enum: [waiting, delayed, running, finishing, canceling]}
+        state: {type: string, enum: [waiting, delayed, held, running, finishing, canceling]}
+        group: {type: string, description: Its innermost group.}
         accepted_ms: {type: integer, format: int64, description: Unix time.}
         retries: {type: integer, description: Attempts that the function has failed.}
         due_ms: {type: integer, format: int64, description: Unix time at which the backoff of a delayed call ends.}

@@ -1,16 +1,14 @@
+//go:build unix
+
 package dashboard
 
 import (
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 )
 
 func TestResumeKeepsOnlyAPrivateKeyOnItsPort(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("no file modes")
-	}
 	file := filepath.Join(t.TempDir(), "url")
 	resume := func() *Dashboard {
 		t.Helper()

@@ -82,6 +82,7 @@ func (s *Calls) serve(w http.ResponseWriter, r *http.Request, c Caller,
 			s.recorder.rejected(r, c, inv, err)
 			return err
 		}
+		w.Header().Set("X-Request-Id", inv.ID) // joinGroup may have changed it
 		return respond(w, r, c, nil, inv)
 	}
 	inv.Exempt = limits.exempt(&c.Identity)
@@ -270,13 +271,18 @@ func newWriteGate() *fair.Gate {
 
 // queueIfAdmitted is queue for a caller who learns of a rejection. S3 stores drop the events that are rejected.
 func (s *Calls) queueIfAdmitted(ctx context.Context, inv *api.Invocation) error {
-	if s.admitAsync != nil {
-		if err := s.admitAsync(ctx, inv); err != nil {
-			s.discard(s.objects.store, inv.PayRef)
-			return notStarted{err}
-		}
+	known, err := s.joinGroup(ctx, inv)
+	if err == nil && !known && s.admitAsync != nil {
+		err = s.admitAsync(ctx, inv)
 	}
-	return s.queue(ctx, inv)
+	if err == nil && !known {
+		return s.queue(ctx, inv)
+	}
+	s.discard(s.objects.store, inv.PayRef)
+	if err != nil {
+		return notStarted{err}
+	}
+	return nil
 }
 
 // queue stores an asynchronous call.

@@ -28,7 +28,8 @@ import (
 type nestedCaller struct {
 	Identity
 	requestID string
-	accepted  bool // the scheduler has accepted its call
+	group     *api.Group // that its asynchronous call joins
+	accepted  bool       // the scheduler has accepted its call
 }
 
 type nestedKey struct{}
@@ -62,6 +63,7 @@ func (g *Gateway) ServeNestedAPI(ctx context.Context, m *wire.NestedRequest, via
 		Tenant: m.Tenant, CallOnly: true, Depth: max(m.Depth, 0) + 1, Parent: parentOf(m),
 		Credential: "function " + m.Function,
 		requestID:  newMarkedID(m.Function),
+		group:      m.Group.Beside(),
 	}
 	earlier := handover.FromContext(ctx).Earlier()
 	if earlier != nil {
@@ -84,7 +86,9 @@ func (g *Gateway) ServeNestedAPI(ctx context.Context, m *wire.NestedRequest, via
 	if err != nil {
 		return &wire.NestedResponse{Code: api.CodeUnavailable, Message: "response not stored: " + err.Error()}
 	}
-	return &wire.NestedResponse{Status: cmp.Or(w.status, http.StatusOK), Header: w.header, Body: body}
+	return &wire.NestedResponse{
+		Status: cmp.Or(w.status, http.StatusOK), Header: w.header, Body: body, Joined: caller.group != nil,
+	}
 }
 
 func parentOf(m *wire.NestedRequest) *api.Parent {
@@ -99,7 +103,8 @@ func (g *Gateway) serveNested(
 	ctx context.Context, w *bufferedResponse, m *wire.NestedRequest, via *NestedAPI,
 ) (err error) {
 	u, err := url.ParseRequestURI(m.Target)
-	if err != nil || CheckID(m.ID) != nil || api.CheckName("tenant", m.Tenant) != nil {
+	badGroup := slices.ContainsFunc(m.Group.All(), func(id string) bool { return CheckID(id) != nil })
+	if err != nil || badGroup || CheckID(m.ID) != nil || api.CheckName("tenant", m.Tenant) != nil {
 		return notStarted{fmt.Errorf("%w: malformed request for %.200q", api.ErrInvalid, m.Target)}
 	}
 	key, _ := objectstore.NestedKeys(m)

@@ -74,6 +74,7 @@ func (g *Gateway) register() {
 
 	g.Handle(ForCallers, CatalogCopy, "GET /v1/identity", ok(getIdentity))
 	g.Handle(ForCallers, OneZone, "POST /v1/functions/{name}/invoke", g.Calls.invoke)
+	g.Handle(ForCallers, OneZone, "POST /v1/functions/{name}/map", g.Calls.serveMap)
 	g.Handle(ForCallers, OneZone, "POST /v1/functions/{name}/s3-events", ok(g.Calls.s3Events))
 	g.Handle(ForCallers, OneZone, "GET /v1/invocations/{id}", g.orElsewhere(g.Calls.result))
 	g.Handle(ForCallers, OneZone, "DELETE /v1/invocations/{id}", g.orElsewhere(g.Calls.cancel))

@@ -98,6 +98,11 @@ func DeadLetterKey(tenant, id, function string) string {
 // ResentKey is the key of a zone's claim to resend a dead letter.
 func ResentKey(tenant, id string) string { return "t/" + tenant + "/r/" + id }
 
+// MarkPrefix is the prefix of the keys of the marks of a group in a zone.
+func MarkPrefix(tenant, zone, group string) string {
+	return "t/" + tenant + "/g/" + zone + "/" + group + "/"
+}
+
 // ApplyDir is the prefix of the names of inputs in which "rubato apply" records what it has replaced. Each application
 // has a directory there.
 const ApplyDir = "rubato-apply/"
@@ -124,8 +129,13 @@ func IsDeadLetter(key string) bool { return strings.HasPrefix(key, DeadLetterPre
 // IsResent reports whether a key is a ResentKey.
 func IsResent(key string) bool { return strings.HasPrefix(key, ResentKey(TenantOf(key), "")) }
 
+// IsMark reports whether a key begins with a MarkPrefix.
+func IsMark(key string) bool { return strings.HasPrefix(key, TenantPrefix(TenantOf(key))+"g/") }
+
 // Expires reports whether asynchronous calls leave this key behind, for a limited time.
-func Expires(key string) bool { return IsDeadLetter(key) || IsResent(key) || IsHandoff(key) }
+func Expires(key string) bool {
+	return IsDeadLetter(key) || IsResent(key) || IsHandoff(key) || IsMark(key)
+}
 
 // PredictorKey is the key of a part of a predictor (a tree, a scorecard or a checkpoint), by its SHA-256.
 func PredictorKey(digest string) string { return "m/" + digest }

@@ -248,6 +248,10 @@ var Async = []*Setting{
 		Key: "on-failure", Field: "Async.OnFailure",
 		Help: `function to call after an asynchronous call has failed its last attempt ("": none)`,
 	},
+	{
+		Key: "then", Field: "Async.Then", Log: 11,
+		Help: `function to call once an asynchronous call and all asynchronous calls below it have succeeded ("": none)`,
+	},
 }
 
 // Controls are the settings that hold for all versions of a function. Changing them deploys nothing.

@@ -37,12 +37,13 @@ func TestIntegrationQueuedCallsAreListedAndCanceled(t *testing.T) {
 	see("a group is passed on, and stays text", `
 		const send = fetch.bind(window), sent = [], group = `+"`"+evil+"`"+`;
 		window.fetch = async (path, options) => {
+			if (path.startsWith("/api/groups/")) return Response.json({zone: "edge", failed: 3});
 			if (!path.startsWith("/api/queue")) return send(path, options);
 			sent.push(options.method + " " + new URL(path, location).searchParams.get("group"));
 			return Response.json({calls: [], total: 2, canceling: 0});
 		};
 		open("queue?group=g1");
-		await until(() => text().includes("in group g1") && sent.includes("GET g1"));
+		await until(() => text().includes("in group g1") && text().includes("3 failed") && sent.includes("GET g1"));
 		const field = document.querySelector("[name=group]");
 		field.value = group;
 		field.dispatchEvent(new Event("change"));

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
@@ -24,12 +25,20 @@ type LetterQuery struct {
 	// ID names one letter, and Offset a position in its payload.
 	ID     string `json:"id,omitempty"`
 	Offset int    `json:"offset,omitempty"`
-	// Function, After and Limit select a page. An empty Function means all.
+	// Incomplete lets a resent final call run although members of its group have failed.
+	Incomplete bool `json:"incomplete,omitempty"`
+	// Function, Group, After and Limit select a page, as in deadletter.Filter.
 	Function string `json:"function,omitempty"`
+	Group    string `json:"group,omitempty"`
 	After    string `json:"after,omitempty"`
 	Limit    int    `json:"limit,omitempty"`
 	// Total asks for LetterPage.Total, which lists the keys of all of the tenant's letters.
 	Total bool `json:"total,omitempty"`
+}
+
+// Filter returns the letters that q selects.
+func (q LetterQuery) Filter() deadletter.Filter {
+	return deadletter.Filter{Tenant: q.Tenant, Function: q.Function, Group: q.Group}
 }
 
 // LetterPage is one page of dead letters. Next is the ID to continue after, "" on the last page.
@@ -55,7 +64,11 @@ func (l Letters) Count(ctx context.Context, q LetterQuery) (int, error) {
 
 // List returns a page.
 func (l Letters) List(ctx context.Context, q LetterQuery) (LetterPage, error) {
-	return ask(ctx, l.client, l.zone, QueryLetters, q)
+	page, err := ask(ctx, l.client, l.zone, QueryLetters, q)
+	if q.Group != "" { // Only for 0.11.0, which ignores the filter.
+		page.DeadLetters = slices.DeleteFunc(page.DeadLetters, func(l deadletter.Letter) bool { return l.Groups == nil })
+	}
+	return page, err
 }
 
 // Get returns one letter.
@@ -100,10 +113,10 @@ type LocalLetters struct {
 
 // List returns a page.
 func (l LocalLetters) List(ctx context.Context, q LetterQuery) (LetterPage, error) {
-	letters, next, err := l.Store.List(ctx, q.Tenant, q.Function, q.After, q.Limit)
+	letters, next, err := l.Store.List(ctx, q.Filter(), q.After, q.Limit)
 	page := LetterPage{DeadLetters: letters, Next: next}
 	if err == nil && q.Total {
-		page.Total, err = l.Store.Count(ctx, q.Tenant, q.Function)
+		page.Total, err = l.Store.Count(ctx, q.Filter())
 	}
 	return page, err
 }
@@ -122,7 +135,7 @@ func (l LocalLetters) Payload(ctx context.Context, q LetterQuery) ([]byte, error
 
 // Resend queues the call of a letter, and returns its new ID.
 func (l LocalLetters) Resend(ctx context.Context, q LetterQuery) (string, error) {
-	return l.Store.Resend(ctx, l.Queue, q.Tenant, q.ID)
+	return l.Store.Resend(ctx, l.Queue, q.Tenant, q.ID, q.Incomplete)
 }
 
 // Delete removes a letter.

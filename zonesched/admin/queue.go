@@ -21,20 +21,26 @@ type QueueQuery struct {
 
 // Queue returns a page of a zone's unfinished asynchronous calls.
 func (c *Client) Queue(ctx context.Context, zone string, q QueueQuery) (api.QueuePage, error) {
-	return c.askQueue(ctx, zone, QueryQueue, q)
+	return askQueue(ctx, c, zone, QueryQueue, q)
 }
 
-// CancelQueue cancels the calls of q.Function, and returns a page of those that are still to be removed.
+// CancelQueue cancels the calls of q.Function or q.Group, and returns a page of those that are still to be removed.
 func (c *Client) CancelQueue(ctx context.Context, zone string, q QueueQuery) (api.QueuePage, error) {
-	return c.askQueue(ctx, zone, QueryCancelQueue, q)
+	return askQueue(ctx, c, zone, QueryCancelQueue, q)
 }
 
-func (c *Client) askQueue(
-	ctx context.Context, zone string, kind query.Kind[QueueQuery, api.QueuePage], q QueueQuery,
-) (api.QueuePage, error) {
-	page, err := ask(ctx, c, zone, kind, q)
-	if err != nil && strings.Contains(err.Error(), "unknown query") {
-		err = fmt.Errorf("%w: the leader of zone %s is too old to list or cancel its queue: upgrade it", api.ErrInvalid, zone)
+// Group returns the status of q.Group.
+func (c *Client) Group(ctx context.Context, zone string, q QueueQuery) (api.GroupStatus, error) {
+	return askQueue(ctx, c, zone, QueryGroup, q)
+}
+
+func askQueue[R any](
+	ctx context.Context, c *Client, zone string, k query.Kind[QueueQuery, R], q QueueQuery,
+) (R, error) {
+	reply, err := ask(ctx, c, zone, k, q)
+	if err != nil && strings.Contains(err.Error(), "unknown query") { // Only for 0.11.0.
+		err = fmt.Errorf("%w: the leader of zone %s is too old to show its queue or to have groups: upgrade it",
+			api.ErrInvalid, zone)
 	}
-	return page, err
+	return reply, err
 }

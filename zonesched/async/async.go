@@ -50,6 +50,7 @@ type Sizer interface {
 type Settings struct {
 	api.Controls
 	AtMostOnce, Web bool
+	MakesCalls      bool // its newest version may call other functions
 	Tenant          TenantSettings
 }
 
@@ -82,6 +83,7 @@ type Queue struct {
 	tickAt time.Time
 	slots
 	cancellations
+	groups
 	out []Action // of the current step
 }
 
@@ -89,6 +91,7 @@ type Queue struct {
 func New(cfg Config, zone Zone) *Queue {
 	return &Queue{
 		cfg: cfg, zone: zone, calls: map[string]*call{}, slots: newSlots(), byFilter: map[api.QueueFilter]*Cancellation{},
+		byGroup: map[api.QueueFilter]*group{},
 	}
 }
 
@@ -129,6 +132,7 @@ func (q *Queue) Step(now time.Time, ev *Event, out []Action) []Action {
 	}
 	if q.serving {
 		q.inherit(now)
+		q.releaseFinals(now)
 		if ev.Kind != EvResponse { // ActCancel must not follow it
 			q.sweepCanceled(now)
 		}
@@ -206,6 +210,7 @@ func (q *Queue) stop() {
 			q.forget(c)
 		}
 	}
+	q.releasable = nil
 	for _, f := range q.functions {
 		for i := range f.lanes {
 			f.lanes[i].unchecked, f.lanes[i].checked = nil, 0
@@ -227,6 +232,7 @@ func (q *Queue) add(now time.Time, ev *Event) {
 		c.lane = c.fn.laneOf(m.Call.Priority)
 		q.calls[c.id] = c
 		c.fn.add(c)
+		q.join(c, m.Call)
 		if ev.Inherited {
 			q.inherited = append(q.inherited, c)
 		} else {

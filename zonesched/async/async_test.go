@@ -102,7 +102,7 @@ func (b *bed) act(a Action) {
 	switch a.Kind {
 	case ActLoad:
 		ev.Kind, ev.Message, ev.Record = EvLoaded, b.stream[id], b.records[id]
-		if a.WithCancellation && b.cancellation != nil && b.cancellation.Filter == a.Filter {
+		if b.cancellation != nil && slices.Contains(a.Filters, b.cancellation.Filter) {
 			ev.Cancellation = b.cancellation
 		}
 		if a.WithBackoff {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/zonesched/followup"
 )
@@ -23,6 +24,7 @@ type state uint8
 
 const (
 	idle      state = iota // in Queue.inherited, or forgotten
+	held                   // until its group has ended
 	delayed                // until call.due
 	waiting                // in lane.waiting
 	starting               // in function.starting
@@ -33,14 +35,17 @@ const (
 
 // call is the index entry of a message.
 type call struct {
-	id        string
-	seq       uint64
-	fn        *function
-	lane      *lane
-	accepted  time.Time
-	budget    time.Duration // 0 means none
-	bytes     int
-	inherited bool
+	id         string
+	seq        uint64
+	fn         *function
+	lane       *lane
+	accepted   time.Time
+	budget     time.Duration // 0 means none
+	bytes      int
+	inherited  bool
+	groups     []*group  // see api.Group.All
+	after      *group    // of which it is the final call, or nil
+	releasedAt time.Time // when that had ended
 
 	state      state
 	slot       slot
@@ -86,6 +91,7 @@ func (q *Queue) requeue(now time.Time, c *call) {
 		c.state = delayed
 		q.removals = append(q.removals, c)
 		return
+	case q.hold(now, c):
 	case c.due.After(now):
 		c.state, c.resting = delayed, c.failures == 0
 		if c.resting {
@@ -106,6 +112,7 @@ func (q *Queue) forget(c *call) {
 	q.admit(c, false)
 	delete(q.calls, c.id)
 	c.fn.remove(c)
+	q.leave(c)
 }
 
 // release takes a call's slot and payload, and abandons its action.
@@ -127,6 +134,9 @@ func (q *Queue) detach(c *call) {
 	if c.resting {
 		c.fn.resting--
 	}
+	if c.state == held {
+		c.fn.held--
+	}
 	c.state, c.wantsCheck, c.peek, c.resting = idle, false, false, false
 	q.timers.Remove(c.id)
 }
@@ -144,7 +154,7 @@ func (q *Queue) setTimer(c *call) {
 
 // checkTime returns when a call must be looked up even if it cannot start, or zero.
 func (c *call) checkTime() time.Time {
-	if c.storageFailed || c.fn.Tenant.blocked() {
+	if c.storageFailed || !c.ages() {
 		return c.checkAt
 	}
 	at := c.checkAt
@@ -157,18 +167,29 @@ func (c *call) checkTime() time.Time {
 	return at
 }
 
-// agesFrom is when the call was accepted, or when its tenant was resumed if that is later. The catalog does not know
-// for how long it was suspended.
-func (c *call) agesFrom() time.Time {
-	if ms := c.fn.Tenant.SinceMs; ms > c.accepted.UnixMilli() {
-		return time.UnixMilli(ms)
+// ages reports whether the call's budget and maximum age are running.
+func (c *call) ages() bool { return !c.fn.Tenant.blocked() && c.state != held }
+
+// readyAt is when the call was accepted, or a final call released.
+func (c *call) readyAt() time.Time {
+	if c.releasedAt.After(c.accepted) {
+		return c.releasedAt
 	}
 	return c.accepted
 }
 
+// agesFrom is readyAt, or when the call's tenant was resumed if that is later. The catalog does not know for how long
+// it was suspended.
+func (c *call) agesFrom() time.Time {
+	if ms := c.fn.Tenant.SinceMs; ms > c.readyAt().UnixMilli() {
+		return time.UnixMilli(ms)
+	}
+	return c.readyAt()
+}
+
 // age is what counts against the call's budget and maximum age.
 func (c *call) age(now time.Time) time.Duration {
-	if c.fn.Tenant.blocked() {
+	if !c.ages() {
 		return 0
 	}
 	return max(now.Sub(c.agesFrom()), 0)
@@ -201,7 +222,7 @@ func (q *Queue) wake(now time.Time, c *call) {
 
 // check has a call in the queue looked up. It keeps its position meanwhile.
 func (q *Queue) check(c *call) {
-	if (c.state == delayed || c.state == waiting) && c.slot == noSlot && !c.wantsCheck {
+	if c.state >= held && c.state <= waiting && c.slot == noSlot && !c.wantsCheck {
 		q.timers.Remove(c.id)
 		c.wantsCheck, q.checks = true, append(q.checks, c)
 	}
@@ -231,7 +252,7 @@ func (q *Queue) emit(c *call, a Action) {
 func (q *Queue) start(now time.Time, c *call) {
 	f := c.fn
 	if c.held = 0; (f.MaxRunning != nil || f.Tenant.MaxRunning > 0) && now.After(c.queuedAt) {
-		c.held = min(now.Sub(c.accepted), now.Sub(c.due))
+		c.held = min(now.Sub(c.readyAt()), now.Sub(c.due))
 	}
 	if !c.inherited {
 		c.lane.unchecked = nil // they have all started
@@ -251,10 +272,14 @@ func (q *Queue) load(c *call) {
 	if !c.prefetchedAt.IsZero() {
 		c.msg, c.prefetchedAt = nil, time.Time{}
 	}
-	q.emit(c, Action{
-		Kind: ActLoad, Seq: c.seq, Filter: c.fn.filter(), Bytes: c.bytes, WithBackoff: c.inherited || c.retries > 0,
-		WithCancellation: c.inherited && !q.isCanceled(c), Peek: c.peek,
-	})
+	a := Action{
+		Kind: ActLoad, Seq: c.seq, Tenant: c.fn.tenant.name, Bytes: c.bytes, WithBackoff: c.inherited || c.retries > 0,
+		WithGroup: c.after != nil && !q.startedBefore(c), Peek: c.peek,
+	}
+	if c.inherited && !q.isCanceled(c) {
+		a.Filters = c.filters()
+	}
+	q.emit(c, a)
 	c.loading, c.wantsCheck, c.peek = true, false, false
 }
 
@@ -292,6 +317,14 @@ func (q *Queue) loaded(now time.Time, c *call, ev *Event) {
 		q.finish(now, c, ev.Record)
 	case q.isCanceled(c):
 		q.end(now, c, api.CodeCanceled, bulkReason)
+	case c.state == held:
+		q.requeue(now, c)
+	case ev.GroupPending:
+		q.admit(c, false)
+		c.due = now.Add(groupRecheck)
+		q.requeue(now, c)
+	case ev.GroupFailure != "":
+		q.store(now, c, &wire.Response{ID: c.id, Code: api.CodePrecondition, Message: ev.GroupFailure, Rejected: true})
 	case whyTooLate(facts) != "" && !q.startedBefore(c):
 		q.end(now, c, api.CodeDeadline, whyTooLate(facts))
 	case whyTooLate(facts) != "" && c.state != starting: // it runs already, so it only needs its result
@@ -355,6 +388,7 @@ func (c *call) nextAttempt(now time.Time) *api.Invocation {
 		}
 	}
 	inv.BacklogMs = c.backlogMs(now)
+	c.addGroup(inv)
 	if c.retries > 1 { // the first retry uses the warm sandbox, since most failures do not depend on the node
 		inv.FailedOn = c.failedOn
 	}
@@ -377,6 +411,7 @@ func (q *Queue) facts(now time.Time, c *call) *followup.Call {
 	}
 	if c.msg != nil {
 		facts.Depth, facts.Batch = c.msg.Depth, c.msg.Call.Batch
+		facts.Group = c.msg.Call.Group
 	}
 	return facts
 }

@@ -16,10 +16,11 @@ const (
 	// clockSlack covers the error of converting the store's times to those of Step.
 	clockSlack = 5 * time.Second
 	// bulkReason is the message in the results of canceled calls.
-	bulkReason = "canceled on request, with its function's other queued calls"
+	bulkReason = "canceled on request, with the other queued calls of its function or group"
 )
 
-// Cancellation ends all calls of a function that were accepted before it. None of them starts afterwards.
+// Cancellation ends all calls of a function that were accepted before it, or all calls that a group will ever have.
+// None of them starts afterwards.
 type Cancellation struct {
 	Filter api.QueueFilter
 	// Through is the last sequence of the queue at the time At. The time protects the calls of a stream that was created
@@ -28,8 +29,21 @@ type Cancellation struct {
 	At      time.Time
 }
 
+// covers is for a call that x.Filter selects.
 func (x *Cancellation) covers(c *call) bool {
-	return x != nil && c.seq <= x.Through && c.accepted.Before(x.At.Add(clockSlack))
+	if x == nil {
+		return false
+	}
+	wasQueued := c.seq <= x.Through && c.accepted.Before(x.At.Add(clockSlack))
+	return wasQueued || x.Filter.Group != ""
+}
+
+// filters returns those that select a call. The groups come first, since their cancellations always cover it.
+func (c *call) filters() (all []api.QueueFilter) {
+	for _, g := range c.groups {
+		all = append(all, g.filter)
+	}
+	return append(all, c.fn.filter)
 }
 
 // sweep is a Cancellation whose calls were visited up to a sequence.
@@ -46,16 +60,23 @@ type cancellations struct {
 }
 
 func (q *Queue) isCanceled(c *call) bool {
-	return len(q.byFilter) > 0 && q.byFilter[c.fn.filter()].covers(c)
+	if len(q.byFilter) == 0 {
+		return false
+	}
+	ofGroup := slices.ContainsFunc(c.groups, func(g *group) bool { return q.byFilter[g.filter] != nil })
+	return ofGroup || q.byFilter[c.fn.filter].covers(c)
 }
 
-// canceling counts the calls of a function that are canceled, and not yet removed.
-func (q *Queue) canceling(f *function) (n int) {
-	x := q.byFilter[f.filter()]
-	if f.calls == 0 || !x.covers(f.ordered[0].call) {
+// canceling counts the calls of an index that are canceled with it, and not yet removed.
+func (q *Queue) canceling(of *index) (n int) {
+	x := q.byFilter[of.filter]
+	if !x.covers(of.ordered[0].call) {
 		return 0
 	}
-	for _, e := range f.ordered {
+	if x.Filter.Group != "" {
+		return of.calls
+	}
+	for _, e := range of.ordered {
 		if e.call != nil && e.seq <= x.Through {
 			n++
 		}
@@ -72,10 +93,10 @@ func (q *Queue) cancelAll(x *Cancellation) {
 	q.byFilter[x.Filter] = x
 	q.sweeps = slices.DeleteFunc(q.sweeps, func(s sweep) bool { return s.Filter == x.Filter })
 	q.sweeps = append(q.sweeps, sweep{Cancellation: x})
-	for f := range q.matching(x.Filter) {
+	for f := range q.functionsOf(x.Filter) {
 		for i := range f.lanes {
 			for _, id := range slices.Backward(f.lanes[i].delivered) {
-				if c := f.attempts[id]; c != nil && x.covers(c) {
+				if c := f.attempts[id]; c != nil && q.isCanceled(c) {
 					q.cancel(c, bulkReason)
 				}
 			}
@@ -100,7 +121,7 @@ func (q *Queue) sweepCanceled(now time.Time) {
 			q.requeue(now, c)
 		}
 	}
-	if len(batch) < sweepBatch || s.after >= s.Through {
+	if len(batch) < sweepBatch || !s.covers(batch[sweepBatch-1].call) {
 		q.sweeps = q.sweeps[1:]
 	}
 }

@@ -54,7 +54,8 @@ const (
 	// EvCancel means that somebody has canceled the call Op.ID for Reason. Its final record was written before.
 	EvCancel
 	// EvLoaded has the Message, Record, Backoff and Cancellation that ActLoad has found, or Err. Message is nil if it
-	// was removed, or with Skipped if it was not read.
+	// was removed, or with Skipped if it was not read. For a final call, GroupPending means that its group has members
+	// on disk, and otherwise GroupFailure says why the call must not run, if so.
 	EvLoaded
 	// EvResponse has the zone's Response to ActRun. CatalogStale is set if the zone's catalog is older than the call.
 	EvResponse
@@ -84,6 +85,8 @@ type Event struct {
 	Response     *wire.Response
 	CatalogStale bool
 	Cancellation *Cancellation
+	GroupPending bool
+	GroupFailure string
 	Reason       string
 	Tenant       string
 	Err          error
@@ -96,8 +99,8 @@ type ActionKind uint8
 const (
 	// ActLoad reads the call at Seq, unless Message has it already, and then its final record. If WithBackoff is set, it
 	// also reads its backoff, and keeps that from expiring. If Peek is set, it may skip the message of a call that has
-	// neither. With WithCancellation, it reads the last Cancellation for Filter, which names the call's function. Bytes
-	// is the size of the message.
+	// neither. It reads the first Cancellation that one of Filters has, and with WithGroup the state of the group of which
+	// the call is the final one. Tenant is the call's, and Bytes the size of the message.
 	ActLoad ActionKind = iota
 	// ActRun gives Attempt, of the call in Message, to the zone. Held is how long it has waited for its function's limit.
 	ActRun
@@ -121,7 +124,9 @@ type Action struct {
 	Message     *Message
 	WithBackoff bool
 	Peek        bool
-	Filter      api.QueueFilter
+	WithGroup   bool
+	Tenant      string
+	Filters     []api.QueueFilter
 	Bytes       int
 	Attempt     *api.Invocation
 	Held        time.Duration
@@ -129,8 +134,6 @@ type Action struct {
 	Response    *wire.Response
 	Backoff     Backoff
 	FollowUp    *FollowUp
-
-	WithCancellation bool
 }
 
 // FollowUp is what follows a final record.

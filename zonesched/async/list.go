@@ -6,14 +6,20 @@ import (
 	"slices"
 	"sort"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
 )
 
-// ordered has all calls of a function by sequence. A removal leaves a gap, so that it moves no entries. The first entry
-// is never a gap, and at most half are.
+// index has the calls that a filter selects.
+type index struct {
+	filter  api.QueueFilter
+	calls   int
+	ordered ordered
+}
+
+// ordered has calls by sequence. A removal leaves a gap, so that it moves no entries. The first entry is never a gap,
+// and at most half are.
 type ordered []entry
 
 type entry struct {
@@ -26,31 +32,40 @@ func (o ordered) after(seq uint64) ordered {
 	return o[sort.Search(len(o), func(i int) bool { return o[i].seq > seq }):]
 }
 
-func (f *function) add(c *call) {
-	f.calls++
-	f.ordered = slices.Insert(f.ordered, len(f.ordered)-len(f.ordered.after(c.seq)), entry{c.seq, c})
+func (x *index) add(c *call) {
+	x.calls++
+	x.ordered = slices.Insert(x.ordered, len(x.ordered)-len(x.ordered.after(c.seq)), entry{c.seq, c})
 }
 
-func (f *function) remove(c *call) {
-	f.calls--
-	rest := f.ordered.after(max(c.seq, 1) - 1) // a stream that was created again repeats sequences
+func (x *index) remove(c *call) {
+	x.calls--
+	rest := x.ordered.after(max(c.seq, 1) - 1) // a stream that was created again repeats sequences
 	rest[slices.Index(rest, entry{c.seq, c})].call = nil
-	for len(f.ordered) > 0 && f.ordered[0].call == nil {
-		f.ordered = f.ordered[1:]
+	for len(x.ordered) > 0 && x.ordered[0].call == nil {
+		x.ordered = x.ordered[1:]
 	}
-	if len(f.ordered) > 2*f.calls {
-		f.ordered = slices.DeleteFunc(f.ordered, func(e entry) bool { return e.call == nil })
+	if len(x.ordered) > 2*x.calls {
+		x.ordered = slices.DeleteFunc(x.ordered, func(e entry) bool { return e.call == nil })
 	}
 }
 
-// filter selects the function's calls.
-func (f *function) filter() api.QueueFilter {
-	tenant, name, _ := strings.Cut(f.name, "/")
-	return api.QueueFilter{Tenant: tenant, Function: name}
+// matching yields the indexes with calls that a filter selects. No call is in two of them.
+func (q *Queue) matching(filter api.QueueFilter) iter.Seq[*index] {
+	return func(yield func(*index) bool) {
+		if filter.Group == "" {
+			for f := range q.functionsOf(filter) {
+				if !yield(&f.index) {
+					return
+				}
+			}
+		} else if g := q.byGroup[filter]; g != nil {
+			yield(&g.index)
+		}
+	}
 }
 
-// matching yields the functions with calls that a filter selects.
-func (q *Queue) matching(filter api.QueueFilter) iter.Seq[*function] {
+// functionsOf yields the functions with calls that a filter selects. It ignores the group.
+func (q *Queue) functionsOf(filter api.QueueFilter) iter.Seq[*function] {
 	return func(yield func(*function) bool) {
 		if f := q.byName[filter.Tenant+"/"+filter.Function]; filter.Function != "" {
 			if f != nil && f.calls > 0 {
@@ -69,8 +84,8 @@ func (q *Queue) matching(filter api.QueueFilter) iter.Seq[*function] {
 
 // oldest returns the first calls above a sequence that a filter selects, at most limit.
 func (q *Queue) oldest(filter api.QueueFilter, after uint64, limit int) (found ordered) {
-	for f := range q.matching(filter) {
-		for _, e := range f.ordered.after(after) {
+	for x := range q.matching(filter) {
+		for _, e := range x.ordered.after(after) {
 			if len(found) == limit && e.seq > found[limit-1].seq {
 				break
 			}
@@ -94,22 +109,25 @@ func (q *Queue) List(filter api.QueueFilter, after uint64, limit int) api.QueueP
 	for _, e := range found {
 		page.Calls = append(page.Calls, q.describe(e.call))
 	}
-	for f := range q.matching(filter) {
-		page.Total += f.calls
-		page.Canceling += q.canceling(f)
+	for x := range q.matching(filter) {
+		page.Total += x.calls
+		page.Canceling += q.canceling(x)
 	}
 	return page
 }
 
 var stateNames = [...]string{
-	idle: "waiting", delayed: "delayed", waiting: "waiting", starting: "waiting", running: "running",
+	idle: "waiting", held: "held", delayed: "delayed", waiting: "waiting", starting: "waiting", running: "running",
 	saving: "finishing", finishing: "finishing",
 }
 
 func (q *Queue) describe(c *call) api.QueuedCall {
 	d := api.QueuedCall{
-		ID: c.id, Function: c.fn.filter().Function, State: stateNames[c.state], AcceptedMs: c.accepted.UnixMilli(),
+		ID: c.id, Function: c.fn.filter.Function, State: stateNames[c.state], AcceptedMs: c.accepted.UnixMilli(),
 		Retries: c.retries,
+	}
+	if len(c.groups) > 0 {
+		d.Group = c.groups[len(c.groups)-1].filter.Group
 	}
 	switch {
 	case q.isCanceled(c):
@@ -122,7 +140,7 @@ func (q *Queue) describe(c *call) api.QueuedCall {
 	return d
 }
 
-// Backlog describes the unfinished calls of a function.
+// Backlog describes the unfinished calls of a function, without those that are held.
 type Backlog struct {
 	Function string // "tenant/name"
 	Calls    int
@@ -135,9 +153,12 @@ func (q *Queue) Backlogs(now time.Time) (all []Backlog) {
 	if !q.Scanned() {
 		return nil
 	}
-	for f := range q.matching(api.QueueFilter{}) {
-		stalled := now.Sub(cmp.Or(f.stalledSince, now))
-		all = append(all, Backlog{f.name, f.calls, now.Sub(f.ordered[0].call.accepted), stalled})
+	for _, f := range q.functions {
+		first := slices.IndexFunc(f.ordered, func(e entry) bool { return e.call != nil && e.call.state != held })
+		if first >= 0 {
+			stalled := now.Sub(cmp.Or(f.stalledSince, now))
+			all = append(all, Backlog{f.name, f.calls - f.held, now.Sub(f.ordered[first].call.readyAt()), stalled})
+		}
 	}
 	return all
 }
@@ -149,7 +170,7 @@ func (f *function) watch(now time.Time) {
 		onNodes -= len(f.lanes[i].delivered)
 	}
 	paused := f.Tenant.blocked() || f.MaxRunning != nil && *f.MaxRunning == 0
-	if paused || onNodes > 0 || f.calls == f.resting {
+	if paused || onNodes > 0 || f.calls == f.resting+f.held {
 		f.stalledSince = time.Time{}
 	} else if f.stalledSince.IsZero() {
 		f.stalledSince = now

@@ -56,7 +56,7 @@ func (q *Queue) responded(now time.Time, c *call, a *wire.Response, catalogStale
 	case a.Rejected && a.Code == api.CodeNotFound && catalogStale: // the function existed when the call was accepted
 		q.backOff(now, c, time.Second)
 	case !Requeues(a):
-		q.store(now, c, a)
+		q.store(now, c, c.checkGroup(a))
 		return
 	case q.isCanceled(c): // it must not expire, or be given up, with a dead letter
 		q.end(now, c, api.CodeCanceled, bulkReason)

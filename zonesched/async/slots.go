@@ -56,16 +56,16 @@ type tenant struct {
 // function has the calls of all versions of a function.
 type function struct {
 	Settings
+	index
 	name     string
 	tenant   *tenant
-	calls    int
-	ordered  ordered
 	attempts map[string]*call // those that the zone has, by the ID of the attempt
 	lanes    [classes]lane
 	starting []*call // in the order in which the zone gets them
 	running  int     // calls with a runSlot
 	admitted int     // calls that count in Settings.MaxRunning
 	resting  int     // calls with call.resting
+	held     int     // calls in that state
 	resumeAt time.Time
 	isReady  bool // it is in slots.ready
 
@@ -81,6 +81,7 @@ func (q *Queue) function(inv *api.Invocation) *function {
 	t := cmp.Or(q.tenants[inv.Tenant], &tenant{name: inv.Tenant})
 	t.functions++
 	f := &function{Settings: q.zone.Settings(name), name: name, tenant: t, attempts: map[string]*call{}}
+	f.filter = api.QueueFilter{Tenant: inv.Tenant, Function: inv.Function}
 	q.tenants[t.name], q.byName[name], q.functions = t, f, append(q.functions, f)
 	q.pace(f)
 	return f

@@ -26,14 +26,14 @@ func (c *serverClock) toServer(t time.Time) time.Time { return c.server.Add(t.Su
 func idOf(subject string) string { return subject[strings.LastIndexByte(subject, '.')+1:] }
 
 func (q *Queue) decode(raw *jetstream.RawStreamMsg) (*async.Message, error) {
-	var stored wire.Invoke
-	if err := wire.Decode(raw.Data, &stored); err != nil {
+	inv, err := wire.DecodeStored(raw.Data)
+	if err != nil {
 		return nil, err
 	}
-	if inv := &stored.Call; inv.Qualifier != "" { // 0.2.0 has stored the version in the name
+	if inv.Qualifier != "" { // 0.2.0 has stored the version in the name
 		inv.Function, _, _ = strings.Cut(inv.Function, "@")
 	}
-	m := &async.Message{Seq: raw.Sequence, Call: &stored.Call, ReadAt: time.Now(), Bytes: len(raw.Data)}
+	m := &async.Message{Seq: raw.Sequence, Call: inv, ReadAt: time.Now(), Bytes: len(raw.Data)}
 	m.Accepted = m.ReadAt.Add(-max(m.ReadAt.Sub(q.clock.Load().toLocal(raw.Time)), 0))
 	m.Depth, _ = strconv.Atoi(raw.Header.Get(depthHeader)) // 0 without the header
 	m.Call.Depth = m.Depth
@@ -43,13 +43,16 @@ func (q *Queue) decode(raw *jetstream.RawStreamMsg) (*async.Message, error) {
 // Load carries out async.ActLoad. The event has its own copy of the call.
 func (q *Queue) Load(ctx context.Context, a *async.Action) *async.Event {
 	ev := &async.Event{Kind: async.EvLoaded, Op: a.Op}
-	if a.WithCancellation {
-		if ev.Cancellation, ev.Err = q.loadCancellation(ctx, a.Filter); ev.Err != nil {
+	for _, filter := range a.Filters {
+		if ev.Cancellation, ev.Err = q.loadCancellation(ctx, filter); ev.Err != nil {
 			return ev
+		}
+		if ev.Cancellation != nil {
+			break
 		}
 	}
 	if a.Peek && a.Bytes > smallRead {
-		if ev.Skipped = q.untouched(ctx, a.Filter.Tenant, a.Op.ID); ev.Skipped {
+		if ev.Skipped = q.untouched(ctx, a.Tenant, a.Op.ID); ev.Skipped {
 			return ev
 		}
 	}
@@ -62,6 +65,9 @@ func (q *Queue) Load(ctx context.Context, a *async.Action) *async.Event {
 	inv := ev.Message.Call
 	if ev.Record, ev.Err = q.record(ctx, inv.Tenant, inv.ID); ev.Err == nil && a.WithBackoff {
 		ev.Backoff, ev.Err = q.loadBackoff(ctx, inv)
+	}
+	if ev.Err == nil && a.WithGroup {
+		ev.GroupPending, ev.GroupFailure, ev.Err = q.checkGroup(ctx, inv)
 	}
 	return ev
 }

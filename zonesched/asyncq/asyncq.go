@@ -7,6 +7,7 @@
 package asyncq
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -210,17 +211,21 @@ func records(ctx context.Context, js jetstream.JetStream, cfg *Config) (jetstrea
 
 func subjects(zone string) string { return "rb.q." + zone + ".*.*.*" }
 
-// subject has a hash of the tenant, which nothing reads, since the subjects of stored streams have six tokens.
-func (q *Queue) subject(tenant, id string) string {
+func (q *Queue) subject(group, tenant, id string) string {
+	return "rb.q." + q.cfg.Zone + "." + group + "." + tenant + "." + id
+}
+
+// lane stands in the subject of a call that is no member. Only for 0.11.0, which finds calls by it; any word would do.
+func lane(tenant string) string {
 	h := fnv.New32a()
 	h.Write([]byte(tenant))
-	return fmt.Sprintf("rb.q.%s.%d.%s.%s", q.cfg.Zone, h.Sum32()%16, tenant, id)
+	return strconv.Itoa(int(h.Sum32() % 16))
 }
 
 // Accept writes a call to disk. The same id is accepted once. It returns api.ErrOverloaded if the queue,
 // or the tenant's part of it, is full. After api.ErrUnavailable the call may still run.
 func (q *Queue) Accept(ctx context.Context, inv *api.Invocation) error {
-	b, err := wire.Encode(&wire.Invoke{Call: *inv})
+	b, err := wire.EncodeStored(inv)
 	if err != nil {
 		return err
 	}
@@ -242,7 +247,7 @@ func unavailable(verb, id string, err error) error {
 
 // publish writes a call, which is encoded in b, to the stream. added is false if the stream has just had it.
 func (q *Queue) publish(ctx context.Context, inv *api.Invocation, b []byte) (added bool, err error) {
-	m := &nats.Msg{Subject: q.subject(inv.Tenant, inv.ID), Data: b}
+	m := &nats.Msg{Subject: q.subject(cmp.Or(inv.Group.Innermost(), lane(inv.Tenant)), inv.Tenant, inv.ID), Data: b}
 	if inv.Depth > 0 {
 		m.Header = nats.Header{depthHeader: {strconv.Itoa(inv.Depth)}}
 	}
@@ -318,7 +323,10 @@ func (q *Queue) removeCanceled(ctx context.Context, tenant, id string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(q.Letters.Release(ctx, m.Call), q.remove(ctx, m))
+	if err := q.Letters.Abandon(ctx, m.Call); err != nil {
+		return err
+	}
+	return q.remove(ctx, m)
 }
 
 func recordKey(tenant, id string) string { return tenant + "." + id }

@@ -251,7 +251,7 @@ func TestAFloodStaysOutDuringItsFirstCount(t *testing.T) {
 func TestUnreadableCallIsDroppedAndTheNextServed(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, nil)
-	if _, err := b.q.js.Publish(b.ctx, b.q.subject("t", "bad"), []byte{wire.Version, 0xff}); err != nil {
+	if _, err := b.q.js.Publish(b.ctx, b.q.subject(lane("t"), "t", "bad"), []byte{wire.Version, 0xff}); err != nil {
 		t.Fatal(err)
 	}
 	b.accept("i1")
@@ -267,8 +267,8 @@ func TestCallOfANewerVersionWaitsForWhoReadsIt(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newer[0] = wire.Version + 1
-	if _, err := b.q.js.Publish(b.ctx, b.q.subject("t", "new"), newer); err != nil {
+	newer[0] = wire.Version + 2 // the next one is that of groups
+	if _, err := b.q.js.Publish(b.ctx, b.q.subject(lane("t"), "t", "new"), newer); err != nil {
 		t.Fatal(err)
 	}
 	b.accept("i1")

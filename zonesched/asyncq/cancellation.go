@@ -9,17 +9,23 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
 	"github.com/rubato-faas/rubato/zonesched/async"
 )
 
 // cancellationKey is among the tenant's records, and expires like them. Its value is async.Cancellation.Through.
 func cancellationKey(f api.QueueFilter) string {
-	return recordKey(f.Tenant, api.SHA256([]byte(f.Function))) + ".cancel"
+	return recordKey(f.Tenant, api.SHA256([]byte(f.Function+"/"+f.Group))) + ".cancel"
 }
 
 // CancelAll stores a cancellation of the calls that are queued now, so that it survives a failover. The leader must
 // then pass it to its core.
 func (q *Queue) CancelAll(ctx context.Context, f api.QueueFilter) (*async.Cancellation, error) {
+	if f.Group != "" { // first, so that its final call cannot run, and its letters cannot be resent
+		if err := q.Letters.Mark(ctx, f.Tenant, deadletter.MarkCanceled, f.Group); err != nil {
+			return nil, err
+		}
+	}
 	info, err := q.info(ctx)
 	if err == nil {
 		_, err = retryWrite(ctx, func(ctx context.Context) (uint64, error) {
@@ -27,7 +33,7 @@ func (q *Queue) CancelAll(ctx context.Context, f api.QueueFilter) (*async.Cancel
 		})
 	}
 	if err != nil {
-		return nil, unavailable("cancel calls of", f.Function, err)
+		return nil, unavailable("cancel calls of", f.Function+f.Group, err)
 	}
 	return &async.Cancellation{Filter: f, Through: info.State.LastSeq, At: time.Now()}, nil
 }
@@ -42,7 +48,7 @@ func (q *Queue) loadCancellation(ctx context.Context, f api.QueueFilter) (*async
 		return nil, nil
 	}
 	if err != nil {
-		return nil, unavailable("look up cancellations of", f.Function, err)
+		return nil, unavailable("look up cancellations of", f.Function+f.Group, err)
 	}
 	through, err := strconv.ParseUint(string(e.Value()), 10, 64)
 	return &async.Cancellation{Filter: f, Through: through, At: q.clock.Load().toLocal(e.Created())}, err

@@ -16,7 +16,7 @@ func TestLoadFindsTheCancellationOfItsFunction(t *testing.T) {
 	b.must(err)
 	b.accept("b")
 	for _, of := range []api.QueueFilter{f, {Tenant: "t", Function: "g"}, {Tenant: "u", Function: "f"}} {
-		ev := b.q.Load(b.ctx, &async.Action{Op: async.Op{ID: "a"}, Seq: 1, Filter: of, WithCancellation: true})
+		ev := b.q.Load(b.ctx, &async.Action{Op: async.Op{ID: "a"}, Seq: 1, Filters: []api.QueueFilter{of}})
 		b.must(ev.Err)
 		if x := ev.Cancellation; (x != nil) != (of == f) || x != nil && x.Through != 1 {
 			t.Errorf("%+v has the cancellation %+v", of, x)

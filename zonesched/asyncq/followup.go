@@ -23,15 +23,17 @@ import (
 	"github.com/rubato-faas/rubato/zonesched/followup"
 )
 
-// A call completes in this order: final record, call of its destination, dead letter, removal of its payload, removal
-// from the stream. The record keeps it from running again. After a crash the steps after the record are repeated, each
-// of which first checks whether it is done. The stream's duplicate window is not needed for that: a destination's call
-// is queued or has a record for at least as long as the record before it exists.
+// A call completes in this order: final record, call of its destination, final call of its group, marks, dead letter,
+// removal of its payload, removal from the stream. The record keeps it from running again. After a crash the steps
+// after the record are repeated, each of which first checks whether it is done. The stream's duplicate window is not
+// needed for that: a destination's call is queued or has a record for at least as long as the record before it exists.
 
 // Catalog has the functions that destinations name.
 type Catalog interface {
 	Function(id string) (api.Function, bool)
 	Resolve(inv *api.Invocation) (*api.Invocation, error)
+	Target(inv *api.Invocation) (api.Function, bool)
+	Published(id string) api.Published
 }
 
 // Counters count what has followed the calls that this scheduler has served.
@@ -67,22 +69,44 @@ func (q *Queue) Finish(ctx context.Context, a *async.Action, catalog Catalog, re
 	c := &completed{a.FollowUp, q, a.Message.Call, a.Response, catalog, results}
 	err := c.followUp(ctx)
 	if err == nil {
+		err = q.Letters.Unmark(ctx, c.inv)
+	}
+	if err == nil {
 		err = q.remove(ctx, a.Message)
 	}
 	return &async.Event{Kind: async.EvFinished, Op: a.Op, Err: err}
 }
 
 func (c *completed) followUp(ctx context.Context) error {
+	if c.Canceled {
+		return c.q.Letters.Abandon(ctx, c.inv)
+	}
 	plan, a := c.Plan, c.result
+	pass := func(target string, next *api.Invocation) error {
+		err := c.callNext(ctx, target, next)
+		if undeliverable := errors.Is(err, errLost) || c.Overdue && errors.Is(err, api.ErrOverloaded); !undeliverable {
+			return err
+		}
+		if plan.Code == api.CodeOK {
+			plan.Code, plan.Reason = api.CodeUnavailable, "the call succeeded"
+		}
+		plan.Reason += fmt.Sprintf(", but its result could not be passed to %s: %v", target, err)
+		return nil
+	}
+	// Calls with one idempotency key get one result, with one ID and one group, so only one call follows them.
 	if plan.Destination != "" {
-		err := c.callDestination(ctx)
-		if undeliverable := errors.Is(err, errLost) || c.Overdue && errors.Is(err, api.ErrOverloaded); undeliverable {
-			why := fmt.Sprintf("its result could not be passed to %s: %v", plan.Destination, err)
-			if plan.Code == api.CodeOK {
-				plan.Code, plan.Reason = api.CodeUnavailable, "the call succeeded"
-			}
-			plan.Reason += ", but " + why
-		} else if err != nil {
+		next := &api.Invocation{ID: callid.Derive(cmp.Or(a.ID, c.inv.ID), "next"), Group: c.inv.Group.Beside()}
+		if err := pass(plan.Destination, next); err != nil {
+			return err
+		}
+	}
+	if g := c.inv.Group; plan.Then != "" && plan.Code == api.CodeOK {
+		if err := c.q.Letters.Unmark(ctx, c.inv); err != nil { // before the final call can see it
+			return err
+		}
+		next := &api.Invocation{ID: callid.Final(a.Group)}
+		next.Group = &api.Group{Path: g.Path, After: a.Group, SinceMs: g.SinceMs}
+		if err := pass(plan.Then, next); err != nil {
 			return err
 		}
 	}
@@ -108,14 +132,14 @@ func (c *completed) followUp(ctx context.Context) error {
 	return nil
 }
 
-// callDestination queues the call that follows, or makes it a dead letter, unless either has been done.
-func (c *completed) callDestination(ctx context.Context) error {
-	// Calls with one idempotency key get one result with one ID, so only one call follows them.
-	next := &api.Invocation{
-		ID: callid.Derive(cmp.Or(c.result.ID, c.inv.ID), "next"), Tenant: c.inv.Tenant, Async: true,
-		Priority: c.inv.Priority, Trace: c.inv.Trace, Depth: c.Call.Depth + 1,
-	}
-	next.Function, next.Qualifier, _ = strings.Cut(c.Destination, ":")
+// callNext queues a call of target, or makes it a dead letter, unless either has been done. next has its ID and group.
+func (c *completed) callNext(ctx context.Context, target string, next *api.Invocation) error {
+	next.Function, next.Qualifier, _ = strings.Cut(target, ":")
+	next.Tenant = c.inv.Tenant
+	next.Async = true
+	next.Priority = c.inv.Priority
+	next.Trace = c.inv.Trace
+	next.Depth = c.Call.Depth + 1
 	if _, _, err := c.q.Result(ctx, next.Tenant, next.ID); !errors.Is(err, api.ErrNotFound) {
 		return err
 	}
@@ -132,11 +156,14 @@ func (c *completed) callDestination(ctx context.Context) error {
 	if c.TooDeep {
 		return addLetter(api.CodeInvalid, fmt.Sprintf("the chain exceeds %d destinations", followup.MaxDepth), false)
 	}
-	resolved, err := c.catalog.Resolve(next)
-	if _, exists := c.catalog.Function(next.FunctionID()); !exists || err != nil {
-		return addLetter(api.CodeNotFound, "no function "+c.Destination, false)
+	resolved, err := c.q.Prepare(c.catalog, next)
+	if errors.Is(err, api.ErrNotFound) {
+		return addLetter(api.CodeNotFound, "no function "+target, false)
 	}
-	encoded, err := wire.Encode(&wire.Invoke{Call: *resolved})
+	if err != nil {
+		return addLetter(api.CodeOf(err), err.Error(), false)
+	}
+	encoded, err := wire.EncodeStored(resolved)
 	if err != nil {
 		return err
 	}
@@ -218,7 +245,7 @@ func (q *Queue) drop(ctx context.Context, inv *api.Invocation, why error) error 
 	q.dropping.Do(func() {
 		q.log.Error("dead letter dropped", "function", inv.FunctionID(), "id", inv.ID, "total", total, "err", why)
 	})
-	return q.Letters.Release(ctx, inv)
+	return q.Letters.Abandon(ctx, inv)
 }
 
 // Sweep deletes expired dead letters of the site until ctx is done. Leaders run it.

@@ -32,7 +32,7 @@ func (b *bed) drained() []deadletter.Letter {
 		n, err := b.q.Pending(b.ctx)
 		return n == 0 && err == nil
 	})
-	letters, _, err := b.q.Letters.List(b.ctx, "t", "", "", 100)
+	letters, _, err := b.q.Letters.List(b.ctx, deadletter.Filter{Tenant: "t"}, "", 100)
 	b.must(err)
 	return letters
 }
@@ -237,7 +237,7 @@ func TestCrashAfterTheRecord(t *testing.T) {
 	_, err := results.Put(b.ctx, "result", bytes.NewReader(response))
 	b.must(err)
 	stored := func(id string) *async.Message {
-		raw, err := q.stream.GetLastMsgForSubject(b.ctx, q.subject("t", id))
+		raw, err := q.stream.GetLastMsgForSubject(b.ctx, q.subject("*", "t", id))
 		b.must(err)
 		m, err := q.decode(raw)
 		b.must(err)

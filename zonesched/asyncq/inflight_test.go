@@ -180,7 +180,7 @@ func TestWritesInFlightAreWaitedFor(t *testing.T) {
 	t.Run("a call", func(t *testing.T) {
 		q, conflict := p.pause(t, "rb_async_z", 10158)
 		q.js = publisher{q.js, func(err error) error { conflict(err); return err }}
-		if _, err := q.js.PublishAsync(q.subject("t", "i1"), nil, jetstream.WithMsgID("i1")); err != nil {
+		if _, err := q.js.PublishAsync(q.subject(lane("t"), "t", "i1"), nil, jetstream.WithMsgID("i1")); err != nil {
 			t.Fatal(err)
 		}
 		q.usage.at = time.Now().Add(time.Hour) // a recount would wait for the paused replica

@@ -23,6 +23,12 @@ func (p policies) Function(id string) (api.Function, bool) {
 	return api.Function{}, ok
 }
 
+func (policies) Target(*api.Invocation) (api.Function, bool) { return api.Function{}, true }
+
+func (p policies) Published(id string) api.Published {
+	return api.Published{Controls: api.Controls{Async: p[strings.TrimPrefix(id, "t/")]}}
+}
+
 // leader connects a queue to the production core. The test plays the zone.
 type leader struct {
 	*bed
@@ -89,6 +95,7 @@ func (l *leader) run(function string, a wire.Response) *api.Invocation {
 			l.t.Fatalf("%s runs, want %s", run.Attempt.Function, function)
 		}
 		a.ID = run.Attempt.ID
+		a.Group = run.Attempt.Group.Innermost()
 		l.step(&async.Event{Kind: async.EvResponse, Op: run.Op, Response: &a})
 		return run.Attempt
 	case <-l.ctx.Done():

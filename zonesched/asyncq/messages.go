@@ -29,7 +29,7 @@ func (q *Queue) bySeq(seq uint64, opts ...jetstream.GetMsgOpt) request {
 
 func (q *Queue) byID(tenant, id string) request {
 	return func(ctx context.Context) (*jetstream.RawStreamMsg, error) {
-		return q.stream.GetLastMsgForSubject(ctx, q.subject(tenant, id))
+		return q.stream.GetLastMsgForSubject(ctx, q.subject("*", tenant, id))
 	}
 }
 
@@ -69,7 +69,7 @@ func (q *Queue) getCall(ctx context.Context, seq uint64, id string, bytes int) (
 // Only a read proves that one is missing: a replica may reply to the count.
 func (q *Queue) has(ctx context.Context, tenant, id string) (bool, error) {
 	if bytes, _ := q.window.estimate(); bytes > smallRead {
-		info, err := q.stream.Info(ctx, jetstream.WithSubjectFilter(q.subject(tenant, id)))
+		info, err := q.stream.Info(ctx, jetstream.WithSubjectFilter(q.subject("*", tenant, id)))
 		if err != nil || len(info.State.Subjects) > 0 {
 			return err == nil, err
 		}

@@ -9,7 +9,7 @@ import (
 
 // Purge removes all calls and records of a tenant. It leaves their large payloads, which are objects of the tenant.
 func (q *Queue) Purge(ctx context.Context, tenant string) error {
-	if err := q.stream.Purge(ctx, jetstream.WithPurgeSubject(q.subject(tenant, "*"))); err != nil {
+	if err := q.stream.Purge(ctx, jetstream.WithPurgeSubject(q.subject("*", tenant, "*"))); err != nil {
 		return fmt.Errorf("asyncq purge calls of %s: %w", tenant, err)
 	}
 	s, err := q.js.Stream(ctx, "KV_"+q.records.Bucket())

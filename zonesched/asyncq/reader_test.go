@@ -23,7 +23,7 @@ func (b *bed) store(id string) (seq uint64) {
 	b.t.Helper()
 	data, err := wire.Encode(&wire.Invoke{Call: *call(id)})
 	b.must(err)
-	ack, err := b.q.js.Publish(b.ctx, b.q.subject("t", id), data)
+	ack, err := b.q.js.Publish(b.ctx, b.q.subject(lane("t"), "t", id), data)
 	b.must(err)
 	return ack.Sequence
 }

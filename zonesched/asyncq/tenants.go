@@ -112,7 +112,7 @@ func (q *Queue) recount(ctx context.Context, tenant string, size int) {
 	if known || hasCapacity {
 		return
 	}
-	info, err := q.stream.Info(ctx, jetstream.WithSubjectFilter(q.subject(tenant, "*")))
+	info, err := q.stream.Info(ctx, jetstream.WithSubjectFilter(q.subject("*", tenant, "*")))
 	if err != nil {
 		q.log.Debug("cannot count a tenant's calls in the asynchronous queue",
 			"zone", q.cfg.Zone, "tenant", tenant, "err", err)

@@ -33,6 +33,7 @@ type Call struct {
 	AtMostOnce, Web bool
 	// Batch means that the call is the dead letter of a source, resent.
 	Batch bool
+	Group *api.Group
 }
 
 // Expired reports whether the call is too old to start.
@@ -68,19 +69,26 @@ type Plan struct {
 	// Destination is the function to call next, or "". If TooDeep, that call becomes a dead letter instead.
 	Destination string
 	TooDeep     bool
+	// Then is the function of the final call of the group that the call has begun, or "". TooDeep holds for it too.
+	Then string
+	// Canceled means that the call has not succeeded, and leaves no dead letter.
+	Canceled bool
 }
 
 // After returns what follows the call's final result. Nothing follows a cancellation.
 func (c *Call) After(a *wire.Response) (p Plan) {
 	switch p.Code, p.Reason = c.failure(a); p.Code {
 	case api.CodeCanceled:
-		return Plan{}
+		return Plan{Canceled: true}
 	case api.CodeOK:
 		p.Destination = c.Policy.OnSuccess
+		if c.Group != nil {
+			p.Then = c.Group.Then
+		}
 	default:
 		p.Destination = c.Policy.OnFailure
 	}
-	p.TooDeep = p.Destination != "" && c.Depth >= MaxDepth
+	p.TooDeep = cmp.Or(p.Destination, p.Then) != "" && c.Depth >= MaxDepth
 	return p
 }
 

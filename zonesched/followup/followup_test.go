@@ -63,7 +63,7 @@ func TestAfter(t *testing.T) {
 		"last step": {Call{Depth: MaxDepth}, &wire.Response{}, Plan{}},
 		"failure":   {Call{Policy: p}, failed, Plan{Code: api.CodeFunction, Reason: "boom", Destination: "bad"}},
 		"no policy": {Call{}, late, Plan{Code: api.CodeDeadline}},
-		"canceled":  {Call{Policy: p}, canceled, Plan{}},
+		"canceled":  {Call{Policy: p}, canceled, Plan{Canceled: true}},
 		"error document": {Call{}, &wire.Response{Code: api.CodeFunction, Result: []byte(`{"errorMessage":"declined"}`)},
 			Plan{Code: api.CodeFunction, Reason: "declined"}},
 		"listed message":      {Call{Batch: true}, listed, Plan{Code: api.CodeFunction, Reason: ListedAsFailed}},

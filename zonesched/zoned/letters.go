@@ -26,7 +26,7 @@ func (q *queries) registerLetters(m *query.Mux) {
 	handleLetters(m, admin.QueryLetter, local.Get)
 	handleLetters(m, admin.QueryResendLetter, local.Resend)
 	handleLetters(m, admin.QueryCountLetters, func(ctx context.Context, of admin.LetterQuery) (int, error) {
-		return local.Store.Count(ctx, of.Tenant, of.Function)
+		return local.Store.Count(ctx, of.Filter())
 	})
 	handleLetters(m, admin.QueryLetterPayload, func(ctx context.Context, of admin.LetterQuery) ([]byte, error) {
 		payload, err := local.Payload(ctx, of)

@@ -104,6 +104,7 @@ func (q *queries) registerCalls(m *query.Mux) {
 	admin.QuerySearch.Handle(m, q.search)
 	admin.QueryQueue.Handle(m, q.listQueue)
 	admin.QueryCancelQueue.Handle(m, q.cancelQueue)
+	admin.QueryGroup.Handle(m, q.group)
 	admin.QueryCallLog.Handle(m, q.admin.PullCallLog)
 	admin.QueryLogs.Handle(m, q.admin.PullLogs)
 	admin.QueryLogNodes.Handle(m, q.logNodes)

@@ -59,6 +59,9 @@ func Again(inv *api.Invocation, purpose string) *api.Invocation {
 	return &again
 }
 
+// Final returns the ID of a group's final call.
+func Final(group string) string { return Derive(group, "then") }
+
 // Retry is the purpose of an asynchronous call's retry number n, counted from 1.
 func Retry(n int) string { return "retry" + strconv.Itoa(n) }
 

@@ -112,6 +112,7 @@ func (f *File) checkState(s *State, pruned []string) {
 		f.checkOwner(&fn.Entry, before.App, "delete")
 		checkTarget(&fn.Entry, "on-success", fn.Controls.Async.OnSuccess)
 		checkTarget(&fn.Entry, "on-failure", fn.Controls.Async.OnFailure)
+		checkTarget(&fn.Entry, "then", fn.Controls.Async.Then)
 		for _, name := range slices.Compact(slices.Sorted(maps.Values(fn.Spec.Secrets))) {
 			f.checkSecret(&fn.Entry, name, s)
 		}

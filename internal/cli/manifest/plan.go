@@ -342,7 +342,7 @@ func destinationsFirst(names []string, controls func(name string) api.Controls) 
 
 // destinations returns the functions that follow a call, without versions and aliases.
 func destinations(c api.Controls) []string {
-	names := []string{functionOf(c.Async.OnSuccess), functionOf(c.Async.OnFailure)}
+	names := []string{functionOf(c.Async.OnSuccess), functionOf(c.Async.OnFailure), functionOf(c.Async.Then)}
 	return slices.Compact(slices.DeleteFunc(names, func(name string) bool { return name == "" }))
 }
 

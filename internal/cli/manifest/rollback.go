@@ -151,7 +151,7 @@ func (b *rollback) obstacles(c *Change) (reasons []string) {
 		reasons = append(reasons, b.deletedSecrets(slices.Sorted(maps.Values(spec.Secrets))...)...)
 	}
 	if async := c.Function.Controls.Async; c.SetAsync {
-		reasons = append(reasons, b.missing(async.OnSuccess, async.OnFailure)...)
+		reasons = append(reasons, b.missing(async.OnSuccess, async.OnFailure, async.Then)...)
 	}
 	return reasons
 }

@@ -36,6 +36,7 @@ export function settings(f, labels) {
       ["Async retries", policy.retries && String(policy.retries)],
       ["On success", policy.on_success],
       ["On failure", policy.on_failure],
+      ["Then", policy.then],
       ...labels.map(s => /** @type {[string, string]} */ ([s.label, shownValue(f[s.json], s.on)])),
       ["Application", f.app && el("a", {href: link("function", {app: f.appID})}, f.app)],
     ]),

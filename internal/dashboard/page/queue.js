@@ -12,6 +12,7 @@ const pageSize = 50;
 
 /**
  * @typedef {{function?: string, group?: string, zone?: string}} Filter
+ * @typedef {{zone: string, failed: number, lost: boolean, canceled: boolean}} Group
  * @typedef {{calls: {id: string}[] | null, next?: string, total: number, canceling: number, incomplete?: boolean}} Page
  */
 
@@ -21,11 +22,17 @@ export function open(root, {function: name, group, zone, after = ""}) {
   const stops = [];
   /** @type {Filter} */
   const filter = {function: name, group, zone};
+  /** @param {keyof Filter} key */
+  const clear = key => {
+    filter[key] = "";
+    /** @type {HTMLInputElement} */ (root.querySelector(`[name=${key}]`)).value = "";
+  };
   /** @param {keyof Filter} key @param {string} label @param {string} placeholder */
   const field = (key, label, placeholder) => el("label", {}, label, el("input", {
     type: "search", name: key, value: filter[key], placeholder,
     onchange: (/** @type {{target: HTMLInputElement}} */ {target}) => {
       filter[key] = target.value.trim();
+      if (key !== "zone") clear(key === "group" ? "function" : "group"); // the list takes only one of them
       after = "";
       remember({...filter, after});
       list.reload();
@@ -33,6 +40,12 @@ export function open(root, {function: name, group, zone, after = ""}) {
   }));
   const list = live(stops, 2000, async reload => {
     const asked = {...filter};
+    /** @type {Group | undefined} */
+    let status;
+    if (asked.group) {
+      status = await api(`/groups/${encodeURIComponent(asked.group)}${query({zone: asked.zone})}`);
+      asked.zone = status?.zone;
+    }
     /** @type {Page} */
     const page = await api(`/queue${query({...asked, after, limit: pageSize})}`);
     const cancelable = Boolean(asked.function || asked.group) && page.total > page.canceling;
@@ -40,6 +53,8 @@ export function open(root, {function: name, group, zone, after = ""}) {
     return [
       page.incomplete && el("p", {class: "notice warn"}, "A new leader is reading the queue: calls may be missing."),
       el("div", {class: "row"}, `${count(page.total, "unfinished call")}${scope(asked)}, oldest first.`,
+        !!status?.failed && badge(`${status.failed} failed`, "bad"),
+        (status?.canceled || status?.lost) && badge(status.canceled ? "canceled" : "incomplete", "warn"),
         page.canceling > 0 && badge(`canceling: ${page.canceling} left`, "warn"),
         cancelable && el("button", {type: "button", class: "danger", "data-key": query(asked), onclick}, "Cancel all")),
       !!page.calls?.length && fixedTable("Queued calls", columns(asked), call => call.id, page.calls),
@@ -66,7 +81,9 @@ async function cancel(f) {
 const columns = f => [
   {name: "Call", value: c => c.id, show: c => el("a", {href: link("call", {id: c.id, zone: f.zone})}, c.id)},
   {name: "Function", value: c => c.function, title: "Choose a function to cancel its calls",
-    show: c => el("a", {href: link("queue", {...f, function: c.function})}, c.function)},
+    show: c => el("a", {href: link("queue", {zone: f.zone, function: c.function})}, c.function)},
+  {name: "Group", value: c => c.group ?? "",
+    show: c => c.group && el("a", {href: link("queue", {zone: f.zone, group: c.group})}, c.group)},
   {name: "State", value: c => c.state, show: c => [badge(c.state), c.due_ms && ` until ${time(c.due_ms)}`]},
   {name: "Accepted", value: c => time(c.accepted_ms)},
   {name: "Age", value: c => ms(Math.max(0, Date.now() - c.accepted_ms)), num: true},

@@ -56,16 +56,16 @@ func (s eventInvoke) onFunction(op func(*request, *api.Function, api.AsyncPolicy
 // existing makes an operation fail if the function has no policy.
 func (s eventInvoke) existing(op func(*request, *api.Function, api.AsyncPolicy) (any, error)) operation {
 	return s.onFunction(func(r *request, f *api.Function, p api.AsyncPolicy) (any, error) {
-		if p == (api.AsyncPolicy{}) {
+		if p == (api.AsyncPolicy{Then: p.Then}) {
 			return nil, fmt.Errorf("%w: function %s has no EventInvokeConfig", api.ErrNotFound, f.Name)
 		}
 		return op(r, f, p)
 	})
 }
 
-// put replaces the policy, except for its delay, which this API cannot name.
+// put replaces the policy, except for its delay and its final call, which this API cannot name.
 func (s eventInvoke) put(r *request, f *api.Function, p api.AsyncPolicy) (any, error) {
-	return s.update(r, f, api.AsyncPolicy{Retries: defaultRetries, RetryDelayMs: p.RetryDelayMs})
+	return s.update(r, f, api.AsyncPolicy{Retries: defaultRetries, RetryDelayMs: p.RetryDelayMs, Then: p.Then})
 }
 
 // update changes the fields that the request names.
@@ -126,14 +126,14 @@ func (s eventInvoke) get(_ *request, f *api.Function, p api.AsyncPolicy) (any, e
 
 func (s eventInvoke) list(r *request, f *api.Function, p api.AsyncPolicy) (any, error) {
 	var items []item
-	if p != (api.AsyncPolicy{}) {
+	if p != (api.AsyncPolicy{Then: p.Then}) {
 		items = append(items, item{latest, func() any { return describeAsync(f, p) }})
 	}
 	return r.page("FunctionEventInvokeConfigs", items)
 }
 
-func (s eventInvoke) delete(r *request, f *api.Function, _ api.AsyncPolicy) (any, error) {
-	return nil, s.setter.SetAsync(r.Context(), f.Tenant, f.Name, api.AsyncPolicy{}, r.RequestID)
+func (s eventInvoke) delete(r *request, f *api.Function, p api.AsyncPolicy) (any, error) {
+	return nil, s.setter.SetAsync(r.Context(), f.Tenant, f.Name, api.AsyncPolicy{Then: p.Then}, r.RequestID)
 }
 
 func describeAsync(f *api.Function, p api.AsyncPolicy) eventInvokeConfig {

@@ -32,7 +32,7 @@ func (m *API) putAsync(r *http.Request, c gateway.Caller) (any, error) {
 	if err := m.setAsync(r, c, out.AsyncPolicy); err != nil {
 		return nil, err
 	}
-	for _, destination := range []string{out.OnSuccess, out.OnFailure} {
+	for _, destination := range []string{out.OnSuccess, out.OnFailure, out.Then} {
 		name, qualifier, _ := strings.Cut(destination, ":")
 		if _, _, err := m.Gateway.Finder.Resolve(c.Tenant, name, qualifier); destination != "" && err != nil {
 			out.Warnings = append(out.Warnings,
@@ -54,6 +54,11 @@ func (m *API) setAsync(r *http.Request, c gateway.Caller, p api.AsyncPolicy) err
 	f, id, err := m.Functions.findForUpdate(r, c)
 	if err != nil {
 		return err
+	}
+	if p.Then != "" && m.Gateway.Finder.Published(f.ID()).Controls.Async.Then == "" {
+		if err := m.admin.zones.checkGroupZones(r.Context(), &f); err != nil {
+			return err
+		}
 	}
 	return m.Deps.Async.SetAsync(r.Context(), f.Tenant, f.Name, p, id)
 }

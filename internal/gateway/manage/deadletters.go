@@ -57,13 +57,17 @@ func (m *API) listLetters(r *http.Request, c gateway.Caller) (any, error) {
 		return nil, err
 	}
 	q.Function = r.URL.Query().Get("function") // it need not exist
+	q.Group = r.URL.Query().Get("group")
 	q.After = r.URL.Query().Get("after")
 	q.Total = r.URL.Query().Get("total") == "true"
 	if err := api.CheckFunction(q.Function); err != nil && q.Function != "" {
 		return nil, err
 	}
+	if err := gateway.CheckID(q.Group); err != nil && q.Group != "" {
+		return nil, err
+	}
 	page, err := store.List(r.Context(), q)
-	if q.After != "" || r.PathValue("zone") != "" {
+	if q.After != "" || q.Group != "" || r.PathValue("zone") != "" {
 		return page, err
 	}
 	return firstLetters{page, m.admin.zones, q}, err
@@ -148,6 +152,7 @@ func (m *API) resendLetter(r *http.Request, c gateway.Caller) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	q.Incomplete = r.URL.Query().Get("incomplete") == "true"
 	id, err := store.Resend(r.Context(), q)
 	return map[string]string{"id": id, "state": "pending"}, err
 }

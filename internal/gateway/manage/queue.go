@@ -19,11 +19,17 @@ func (m *API) queueRoute(
 ) gateway.HandlerFunc {
 	return m.ok(func(r *http.Request, c gateway.Caller) (_ any, err error) {
 		params, zone := r.URL.Query(), m.admin.zoneOf(r)
-		q := admin.QueueQuery{Tenant: c.Tenant, Function: params.Get("function")}
-		if q.Function != "" || r.Method == http.MethodDelete {
-			if err := api.CheckFunction(q.Function); err != nil {
-				return nil, err
-			}
+		q := admin.QueueQuery{Tenant: c.Tenant, Function: params.Get("function"), Group: params.Get("group")}
+		switch {
+		case q.Group != "" && q.Function != "":
+			err = fmt.Errorf("%w: want either a function or a group", api.ErrInvalid)
+		case q.Group != "":
+			err = gateway.CheckID(q.Group)
+		case q.Function != "" || r.Method == http.MethodDelete:
+			err = api.CheckFunction(q.Function)
+		}
+		if err != nil {
+			return nil, err
 		}
 		if q.After, err = strconv.ParseUint(cmp.Or(params.Get("after"), "0"), 10, 64); err != nil {
 			return nil, fmt.Errorf("%w: after=%.40q: want the value of next in a page", api.ErrInvalid, params.Get("after"))

@@ -93,6 +93,8 @@ func (m *API) resourceRoutes() {
 	m.tenant(change, "DELETE /v1/functions/{name}/async", m.noContent(m.deleteAsync))
 	m.tenant(oneZone, "GET /v1/queue", m.queueRoute(g.Deps.Admin.Queue))
 	m.tenant(oneZone, "DELETE /v1/queue", m.queueRoute(g.Deps.Admin.CancelQueue))
+	g.Handle(gateway.ForCallers, oneZone, "GET /v1/groups/{id}", m.ok(m.getGroup))
+	g.Handle(gateway.ForCallers, oneZone, "DELETE /v1/groups/{id}", m.ok(m.cancelGroup))
 	m.letterRoutes(onePlace, "/v1/dead-letters")
 	m.letterRoutes(oneZone, "/v1/zones/{zone}/dead-letters")
 }

@@ -46,6 +46,7 @@ func (s *sandboxes) exec(callID string, boxID uint64, m *wire.Run, deadline time
 			began := time.Now()
 			ev, body = s.invoke(ctx, m, b, began, deadline)
 			ev.Status = statusClass(&ev)
+			ev.Group = b.caller.confirmedGroup(&m.Call)
 			s.keepIfFailed(m, boxID, began, &ev)
 		}
 		ev.ID, ev.Sandbox = callID, boxID

@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -37,10 +38,10 @@ type caller struct {
 	slots    chan struct{} // semaphore of maxNested
 
 	mu     sync.Mutex
-	depths map[string]int    // of the calls in progress, by ID
-	traces map[string]string // their api.Invocation.Trace
-	last   int               // depth of the call that completed last, or that the sandbox was started for
-	polled map[string]bool   // paths of the results that it waits for, at most maxNested
+	calls  map[string]*api.Invocation // in progress, by ID
+	strays map[string]bool            // those of them with a nested call that may have missed their group
+	last   int                        // depth of the call that completed last, or that the sandbox was started for
+	polled map[string]bool            // paths of the results that it waits for, at most maxNested
 }
 
 func (n *nested) newCaller(sandbox uint64, run *wire.Run) *caller {
@@ -48,8 +49,8 @@ func (n *nested) newCaller(sandbox uint64, run *wire.Run) *caller {
 		return nil
 	}
 	return &caller{
-		nested: n, sandbox: sandbox, slots: make(chan struct{}, maxNested), depths: map[string]int{},
-		traces: map[string]string{}, last: run.Call.Depth, polled: map[string]bool{},
+		nested: n, sandbox: sandbox, slots: make(chan struct{}, maxNested), calls: map[string]*api.Invocation{},
+		strays: map[string]bool{}, last: run.Call.Depth, polled: map[string]bool{},
 		template: wire.NestedRequest{Node: n.cfg.Name, Tenant: run.Fn.Tenant, Function: run.Fn.Name, Version: run.Fn.Version},
 	}
 }
@@ -61,13 +62,12 @@ func (c *caller) begin(inv *api.Invocation) (end func()) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.depths[inv.ID] = inv.Depth
-	c.traces[inv.ID] = inv.Trace
+	c.calls[inv.ID] = inv
 	return sync.OnceFunc(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.depths, inv.ID)
-		delete(c.traces, inv.ID)
+		delete(c.calls, inv.ID)
+		delete(c.strays, inv.ID)
 		c.last = inv.Depth
 	})
 }
@@ -77,16 +77,22 @@ func (c *caller) begin(inv *api.Invocation) (end func()) {
 func (c *caller) depth(id string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.depths) == 0 {
+	if len(c.calls) == 0 {
 		return c.last
 	}
-	depth, named := c.depths[id]
-	if !named {
-		for _, d := range c.depths {
-			depth = max(depth, d)
-		}
+	depth := 0
+	for _, inv := range c.candidatesLocked(id) {
+		depth = max(depth, inv.Depth)
 	}
 	return depth
+}
+
+// candidatesLocked returns the calls that a request may belong to: the one that id names, or else all in progress.
+func (c *caller) candidatesLocked(id string) []*api.Invocation {
+	if inv := c.calls[id]; inv != nil {
+		return []*api.Invocation{inv}
+	}
+	return slices.Collect(maps.Values(c.calls))
 }
 
 // parent returns the ID of the call that a request belongs to: the one that id names, or without an id the only one in
@@ -94,11 +100,11 @@ func (c *caller) depth(id string) int {
 func (c *caller) parent(id string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if _, named := c.depths[id]; named {
+	if _, named := c.calls[id]; named {
 		return id
 	}
-	if id == "" && len(c.depths) == 1 {
-		for only := range c.depths {
+	if id == "" && len(c.calls) == 1 {
+		for only := range c.calls {
 			return only
 		}
 	}
@@ -110,8 +116,8 @@ func (c *caller) inheritTrace(h http.Header, parent string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	namesTrace := h.Get("Traceparent") != "" || h.Get("X-Amzn-Trace-Id") != ""
-	if trace := c.traces[parent]; trace != "" && !namesTrace {
-		h.Set("Traceparent", trace)
+	if inv := c.calls[parent]; inv != nil && inv.Trace != "" && !namesTrace {
+		h.Set("Traceparent", inv.Trace)
 	}
 }
 
@@ -134,7 +140,7 @@ func (c *caller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			fmt.Sprintf("URL and headers of more than %d bytes", wire.MaxNestedHeadBytes))
 		return
 	}
-	switch err := c.relay(w, r, &m); {
+	switch err := c.relay(w, r, &m, c.addGroup(&m, named)); {
 	case errors.As(err, new(*http.MaxBytesError)):
 		_, _ = io.CopyN(io.Discard, r.Body, maxDiscard) // many clients send the whole body before they read
 		rejectNested(w, http.StatusRequestEntityTooLarge, api.CodeTooLarge,
@@ -147,8 +153,11 @@ func (c *caller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // maxDiscard is how much of a body that is too large is still read. After that, the connection closes.
 const maxDiscard = 256 << 20
 
-// relay sends m with the body of r, and writes the response. After an error it has written nothing.
-func (c *caller) relay(w http.ResponseWriter, r *http.Request, m *wire.NestedRequest) (err error) {
+// relay sends m with the body of r, and writes the response, which check sees first. After an error it has written
+// nothing.
+func (c *caller) relay(
+	w http.ResponseWriter, r *http.Request, m *wire.NestedRequest, check func(*wire.NestedResponse),
+) (err error) {
 	ctx := r.Context()
 	requestKey, responseKey := objectstore.NestedKeys(m)
 	m.Body, err = objectstore.PutNested(ctx, c.results, requestKey, http.MaxBytesReader(nil, r.Body, api.MaxPayloadBytes))
@@ -163,6 +172,7 @@ func (c *caller) relay(w http.ResponseWriter, r *http.Request, m *wire.NestedReq
 	if stop(); err != nil {
 		return err
 	}
+	check(a)
 	body, size, err := objectstore.OpenNested(ctx, c.results, responseKey, a.Body)
 	if err != nil {
 		return err

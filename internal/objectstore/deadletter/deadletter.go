@@ -1,10 +1,11 @@
-// Package deadletter keeps what asynchronous calls leave in a site's object bucket: dead letters, and the large
-// payloads that a call hands to its destination. It enforces their quotas and their retention. Leaders write through
-// package asyncq; gateways list, resend and delete. A Store is safe for concurrent use.
+// Package deadletter keeps what asynchronous calls leave in a site's object bucket: dead letters, the marks of
+// groups, and the large payloads that a call hands to its destination. It enforces their quotas and their retention.
+// Leaders write through package asyncq; gateways list, resend and delete. A Store is safe for concurrent use.
 package deadletter
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -61,6 +62,9 @@ type Letter struct {
 	Response     string   `json:"response,omitempty"`
 	PayloadBytes int64    `json:"payload_bytes"`
 	Inputs       []string `json:"inputs,omitempty"`
+	// Groups are those that have failed with the call, outermost first. It is the final call of After, if that is set.
+	Groups []string `json:"groups,omitempty"`
+	After  string   `json:"after,omitempty"`
 }
 
 // maxText limits Reason and Response. The rest is cut off.
@@ -69,7 +73,7 @@ const maxText = 4 << 10
 // header is the first line of a letter's object. The payload follows.
 type header struct {
 	Letter
-	Call []byte `json:"call"` // a wire.Invoke without payload
+	Call []byte `json:"call"` // from wire.EncodeStored, without payload
 }
 
 // Store has the dead letters of a site, as one of its zones sees them.
@@ -102,9 +106,16 @@ func (s *Store) Add(ctx context.Context, inv *api.Invocation, payload []byte, l 
 			l.Inputs = append(l.Inputs, key)
 		}
 	}
-	bare := wire.Invoke{Call: *inv}
-	bare.Call.Payload, bare.Call.PayRef, bare.Call.Route = nil, "", ""
-	call, err := wire.Encode(&bare)
+	if inv.Group != nil {
+		l.Groups = inv.Group.All()
+		l.After = inv.Group.After
+	}
+	if err := s.Mark(ctx, inv.Tenant, inv.ID+"/"+inv.Function, l.Groups...); err != nil {
+		return false, err
+	}
+	bare := *inv
+	bare.Payload, bare.PayRef, bare.Route = nil, "", ""
+	call, err := wire.EncodeStored(&bare)
 	if err != nil {
 		return false, fmt.Errorf("dead letter %s: %w", inv.ID, err)
 	}
@@ -156,35 +167,45 @@ func (s *Store) exists(ctx context.Context, key string) (bool, error) {
 // readConcurrency limits the letters that List reads at once.
 const readConcurrency = 8
 
-// List returns up to limit letters with IDs above after, in order. function is "" for all. If there are more, next is
-// the value of after for them.
-func (s *Store) List(
-	ctx context.Context, tenant, function, after string, limit int,
-) (_ []Letter, next string, _ error) {
-	prefix, fetch := objectstore.DeadLetterPrefix(tenant), limit+1
-	if function != "" {
-		fetch = math.MaxInt32 // about as many as the quota allows
+// Filter selects a tenant's letters. An empty Function or Group means all. A group must be one of the store's zone.
+type Filter struct{ Tenant, Function, Group string }
+
+// names returns ID/FUNCTION for the first letters with IDs above after. Those of a group may have been deleted.
+func (s *Store) names(ctx context.Context, f Filter, after string, limit int) (names []string, _ error) {
+	prefix := objectstore.DeadLetterPrefix(f.Tenant)
+	if f.Group != "" {
+		prefix = objectstore.MarkPrefix(f.Tenant, s.zone, f.Group)
 	}
-	infos, _, err := s.objects.Page(ctx, prefix, objectstore.DeadLetterKey(tenant, after, "~"), fetch) // after any name
+	if f.Function != "" || f.Group != "" {
+		limit = math.MaxInt32 // about as many as the quota allows
+	}
+	infos, _, err := s.objects.Page(ctx, prefix, prefix+after+"/~", limit) // after any function
+	for _, info := range infos {
+		name := strings.TrimPrefix(info.Key, prefix)
+		if _, function, ok := strings.Cut(name, "/"); ok && cmp.Or(f.Function, function) == function {
+			names = append(names, name)
+		}
+	}
+	return names, err
+}
+
+// List returns up to limit letters with IDs above after, in order. If there may be more, next is the value of after for
+// them.
+func (s *Store) List(ctx context.Context, f Filter, after string, limit int) (_ []Letter, next string, _ error) {
+	names, err := s.names(ctx, f, after, limit+1)
 	if err != nil {
 		return nil, "", err
 	}
-	var keys []string
-	for _, info := range infos {
-		if function != "" && !strings.HasSuffix(info.Key, "/"+function) {
-			continue
-		}
-		if len(keys) == limit {
-			next, _, _ = strings.Cut(strings.TrimPrefix(keys[limit-1], prefix), "/")
-			break
-		}
-		keys = append(keys, info.Key)
+	if len(names) > limit {
+		names = names[:limit]
+		next, _, _ = strings.Cut(names[limit-1], "/")
 	}
-	read := make([]*header, len(keys))
+	read := make([]*header, len(names))
 	all, ctx := errgroup.WithContext(ctx)
 	all.SetLimit(readConcurrency)
-	for i, key := range keys {
+	for i, name := range names {
 		all.Go(func() (err error) {
+			key := objectstore.DeadLetterPrefix(f.Tenant) + name
 			if read[i], _, err = s.read(ctx, key, false); errors.Is(err, api.ErrNotFound) { // deleted meanwhile
 				return nil
 			}
@@ -203,15 +224,10 @@ func (s *Store) List(
 	return letters, next, nil
 }
 
-// Count returns the number of a tenant's letters. function is "" for all.
-func (s *Store) Count(ctx context.Context, tenant, function string) (n int, _ error) {
-	infos, _, err := s.objects.Page(ctx, objectstore.DeadLetterPrefix(tenant), "", math.MaxInt32) // as in List
-	for _, info := range infos {
-		if function == "" || strings.HasSuffix(info.Key, "/"+function) {
-			n++
-		}
-	}
-	return n, err
+// Count returns the number of letters. For a group, it includes those that were deleted, or are being resent.
+func (s *Store) Count(ctx context.Context, f Filter) (int, error) {
+	names, err := s.names(ctx, f, "", math.MaxInt32)
+	return len(names), err
 }
 
 // Get returns a letter and its payload.
@@ -231,7 +247,7 @@ func (s *Store) get(ctx context.Context, tenant, id string) (*header, []byte, er
 	return s.read(ctx, key, true)
 }
 
-// Delete removes a letter and its handoffs. It returns api.ErrNotFound if there is none.
+// Delete removes a letter and its handoffs, but not its marks. It returns api.ErrNotFound if there is none.
 func (s *Store) Delete(ctx context.Context, tenant, id string) error {
 	key, err := s.find(ctx, tenant, id)
 	if err != nil {
@@ -241,10 +257,11 @@ func (s *Store) Delete(ctx context.Context, tenant, id string) error {
 	if err != nil {
 		return err
 	}
-	var m wire.Invoke
-	if h, _, err := s.read(ctx, key, false); err == nil && !resent && wire.Decode(h.Call, &m) == nil {
-		if err := s.Release(ctx, &m.Call); err != nil {
-			return err
+	if h, _, err := s.read(ctx, key, false); err == nil && !resent {
+		if inv, err := wire.DecodeStored(h.Call); err == nil {
+			if err := s.Release(ctx, inv); err != nil {
+				return err
+			}
 		}
 	}
 	return s.remove(ctx, key, objectstore.DeadLetterPrefix(tenant))

@@ -39,7 +39,7 @@ func TestListInPages(t *testing.T) {
 	for function, want := range map[string][]string{"": {"a", "b", "c", "d"}, "f": {"a", "c", "d"}, "g": nil} {
 		var got []string
 		for after, more := "", true; more; more = after != "" {
-			page, next, err := s.List(t.Context(), "t", function, after, 2)
+			page, next, err := s.List(t.Context(), Filter{Tenant: "t", Function: function}, after, 2)
 			must(t, err)
 			for _, l := range page {
 				got = append(got, l.ID)
@@ -95,15 +95,15 @@ func TestResendQueuesOnce(t *testing.T) {
 	here, there := New(DefaultConfig(), "here", objects), New(DefaultConfig(), "there", objects)
 	must(t, add(t, here, "t", "a", "f", payload))
 	q, other := &queue{lost: true}, &queue{}
-	if _, err := here.Resend(ctx, q, "t", "a"); !errors.Is(err, api.ErrUnavailable) {
+	if _, err := here.Resend(ctx, q, "t", "a", false); !errors.Is(err, api.ErrUnavailable) {
 		t.Fatalf("without the queue's reply: %v", err)
 	}
-	if _, err := there.Resend(ctx, other, "t", "a"); !errors.Is(err, api.ErrExists) {
+	if _, err := there.Resend(ctx, other, "t", "a", false); !errors.Is(err, api.ErrExists) {
 		t.Errorf("in another zone meanwhile: %v", err)
 	}
-	first, err := here.Resend(ctx, q, "t", "a")
+	first, err := here.Resend(ctx, q, "t", "a", false)
 	must(t, err)
-	second, err := there.Resend(ctx, other, "t", "a")
+	second, err := there.Resend(ctx, other, "t", "a", false)
 	must(t, err)
 	inv := q.calls[0]
 	if len(q.calls) != 1 || len(other.calls) != 0 || first != inv.ID || second != first ||
@@ -124,7 +124,7 @@ func TestResentCallStartsANewChain(t *testing.T) {
 	inv := &api.Invocation{ID: "a", Tenant: "t", Function: "f", Async: true, Depth: api.MaxDepth}
 	_, err := s.Add(t.Context(), inv, nil, Letter{Code: api.CodeInvalid}, false)
 	must(t, err)
-	_, err = s.Resend(t.Context(), q, "t", "a")
+	_, err = s.Resend(t.Context(), q, "t", "a", false)
 	must(t, err)
 	if depth := q.calls[0].Depth; depth != 0 {
 		t.Errorf("depth %d", depth)
@@ -136,7 +136,7 @@ func TestLetterThatNoCallCanTakeStays(t *testing.T) {
 	inv := &api.Invocation{ID: "a", Tenant: "t", Function: "f", Async: true}
 	_, err := s.Add(t.Context(), inv, make([]byte, api.MaxPayloadBytes+1), Letter{Code: api.CodeTooLarge}, false)
 	must(t, err)
-	if _, err := s.Resend(t.Context(), q, "t", "a"); !errors.Is(err, api.ErrTooLarge) || len(q.calls) > 0 {
+	if _, err := s.Resend(t.Context(), q, "t", "a", false); !errors.Is(err, api.ErrTooLarge) || len(q.calls) > 0 {
 		t.Errorf("%v, with %d calls", err, len(q.calls))
 	}
 	_, _, err = s.Get(t.Context(), "t", "a")
@@ -147,7 +147,7 @@ func TestSweep(t *testing.T) {
 	ctx, objects := t.Context(), memstore.New(1<<20)
 	s := New(DefaultConfig(), "z", objects)
 	must(t, errors.Join(add(t, s, "t", "a", "f", nil), add(t, s, "t", "b", "f", nil)))
-	_, resend := s.Resend(ctx, &queue{}, "t", "b")
+	_, resend := s.Resend(ctx, &queue{}, "t", "b", false)
 	_, handoff := s.Handoff(ctx, &api.Invocation{ID: callid.Derive("c", "next"), Tenant: "t"}, "response",
 		[]byte("x"))
 	_, input := objects.Put(ctx, objectstore.ObjectKey("t", "d/input"), strings.NewReader("x"))
@@ -222,7 +222,7 @@ func TestHandoffsDoNotOutliveTheirLetter(t *testing.T) {
 	wantHandoffs("after the deletion", 1)
 
 	q := &queue{}
-	_, err := s.Resend(ctx, q, "t", resent)
+	_, err := s.Resend(ctx, q, "t", resent, false)
 	must(t, err)
 	// A function may pass its input on to another call, which does not own it.
 	must(t, s.Release(ctx, &api.Invocation{ID: "other", Tenant: "t", Inputs: q.calls[0].Inputs}))

@@ -28,7 +28,8 @@ const resendPurpose = "resend"
 
 // Resend queues the call of a letter under a derived ID, which it returns, and deletes the letter. Repeating it queues
 // nothing more. Each zone has its own queue, so the zone first claims the letter against the others of its site.
-func (s *Store) Resend(ctx context.Context, q Queue, tenant, id string) (string, error) {
+// incomplete is api.Group.Incomplete for a final call.
+func (s *Store) Resend(ctx context.Context, q Queue, tenant, id string, incomplete bool) (string, error) {
 	claim, newID := objectstore.ResentKey(tenant, id), callid.Derive(id, resendPurpose)
 	h, payload, err := s.get(ctx, tenant, id)
 	if errors.Is(err, api.ErrNotFound) {
@@ -43,6 +44,9 @@ func (s *Store) Resend(ctx context.Context, q Queue, tenant, id string) (string,
 		return "", fmt.Errorf("%w: its payload has %d bytes, and a call can take %d (show --payload prints it)",
 			api.ErrTooLarge, len(payload), api.MaxPayloadBytes)
 	}
+	if err := s.checkResend(ctx, tenant, &h.Letter); err != nil {
+		return "", err
+	}
 	info, err := s.objects.Create(ctx, claim, strings.NewReader(s.zone))
 	claimed := err == nil
 	if !claimed && !errors.Is(err, api.ErrExists) {
@@ -53,7 +57,7 @@ func (s *Store) Resend(ctx context.Context, q Queue, tenant, id string) (string,
 			"zone, or here in two hours", api.ErrExists, id)
 	}
 	if _, _, err = q.Result(ctx, tenant, newID); errors.Is(err, api.ErrNotFound) {
-		err = s.queue(ctx, q, h, payload)
+		err = s.queue(ctx, q, h, payload, incomplete)
 	}
 	if err != nil {
 		if claimed && !errors.Is(err, api.ErrUnavailable) { // else the call may be queued
@@ -65,20 +69,24 @@ func (s *Store) Resend(ctx context.Context, q Queue, tenant, id string) (string,
 }
 
 // queue queues the call of a letter, without its deadline, and for the version that its name means now.
-func (s *Store) queue(ctx context.Context, q Queue, h *header, payload []byte) error {
-	var m wire.Invoke
-	if err := wire.Decode(h.Call, &m); err != nil {
+func (s *Store) queue(ctx context.Context, q Queue, h *header, payload []byte, incomplete bool) error {
+	failed, err := wire.DecodeStored(h.Call)
+	if err != nil {
 		return fmt.Errorf("read dead letter %s: %w", h.ID, err)
 	}
-	inv := callid.Again(&m.Call, resendPurpose)
+	inv := callid.Again(failed, resendPurpose)
 	inv.Version, inv.BudgetMs, inv.PayBytes = 0, 0, int64(len(payload))
 	inv.Depth = 0 // it starts a new chain
+	if inv.Group != nil {
+		inv.Group.Replaces = h.ID
+		inv.Group.Incomplete = incomplete
+	}
 	if len(payload) <= api.InlineBytes {
 		inv.Payload = payload
 		return q.InvokeAsync(ctx, inv)
 	}
 	inv.PayRef = objectstore.BodyKey(inv.Tenant, inv.ID)
-	_, err := s.objects.Create(ctx, inv.PayRef, bytes.NewReader(payload))
+	_, err = s.objects.Create(ctx, inv.PayRef, bytes.NewReader(payload))
 	created := err == nil
 	if !created && !errors.Is(err, api.ErrExists) {
 		return err

@@ -11,8 +11,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/objectstore"
 )
 
-// Sweep deletes the dead letters, handoffs and claims of all tenants that have expired by now, and counts them. Their
-// age begins when they are stored or restored, or when their tenant is resumed: a suspended one loses none.
+// Sweep deletes the dead letters, handoffs, claims and marks of all tenants that have expired by now, and counts them.
+// Their age begins when they are stored or restored, or when their tenant is resumed: a suspended one loses none.
 func (s *Store) Sweep(ctx context.Context, now time.Time) (deleted int, err error) {
 	var keys []string
 	if err := s.objects.Each(ctx, "t/", func(info objectstore.Info) {
@@ -31,11 +31,11 @@ func (s *Store) Sweep(ctx context.Context, now time.Time) (deleted int, err erro
 			return deleted, err
 		}
 		age := s.age(now, key, info.Stored)
-		if age.Abs() > s.cfg.Keep+implausibleAge && now.Year() >= firstYear {
+		if age.Abs() > max(s.cfg.Keep, s.retention(key))+implausibleAge && now.Year() >= firstYear {
 			if err := s.restamp(ctx, key); err != nil {
 				return deleted, err
 			}
-		} else if age > s.cfg.Keep || objectstore.IsResent(key) && age > claimTTL {
+		} else if age > s.retention(key) {
 			if err := s.objects.Delete(ctx, key); err != nil {
 				return deleted, err
 			}
@@ -43,6 +43,16 @@ func (s *Store) Sweep(ctx context.Context, now time.Time) (deleted int, err erro
 		}
 	}
 	return deleted, nil
+}
+
+func (s *Store) retention(key string) time.Duration {
+	switch {
+	case objectstore.IsResent(key):
+		return min(s.cfg.Keep, claimTTL)
+	case objectstore.IsMark(key): // a final call trusts them for Keep
+		return 2 * s.cfg.Keep
+	}
+	return s.cfg.Keep
 }
 
 // An object that is so much older than its retention was stored while a clock was wrong, or the clock is wrong now. A

@@ -36,6 +36,8 @@ const (
 	deposesAtReturn      // a standby revokes a lease as soon as it reaches most nodes
 	ignoresAge           // a job waits in the zone without its maximum age
 	setsAllAside         // backlogs may fill all slots of the queue
+	trustsIndex          // a final call starts when the leader knows no member
+	ignoresMarks         // or although one has failed
 	releasesAtOnce       // a source does not wait for the calls of its earlier consumers
 	ignoresForwarded     // it waits only for those in its own zone
 	batchMoves           // a batch resumes at the next leader, like other calls
@@ -71,6 +73,7 @@ const (
 	nodesFirst     // see loseNodesFirst
 	oneBrokenRoute // of the leader, until the end
 	oneLateRoute   // of a standby
+	withGroups     // is no fault, but adds groups to the load
 	// These are the events of an ordinary day, see ordinaryDay.
 	silentServer
 	backlogs // see buildBacklogs
@@ -132,6 +135,10 @@ func simulate(seed uint64, b bug, trace *strings.Builder, only ...fault) *world 
 	}
 	w.runFor(start.Sub(w.now))
 	w.after(quiet/2, w.load)
+	if w.kinds[0] == withGroups {
+		w.kinds = w.kinds[1:]
+		w.after(quiet/2, w.loadGroups)
+	}
 	w.after(quiet, w.fail)
 	w.runFor(trouble)
 	w.runFor(max(w.pausedUntil.Sub(w.now), 0) + settled)
@@ -363,6 +370,8 @@ func TestPlantedBugs(t *testing.T) {
 		{"a standby that deposes at its return", deposesAtReturn, []fault{oneLateRoute}},
 		{"a job that starts after its age", ignoresAge, []fault{backlogs}},
 		{"backlogs that block other jobs", setsAllAside, []fault{backlogs}},
+		{"a final call before the index has a member", trustsIndex, []fault{withGroups, kill}},
+		{"a final call after a failure", ignoresMarks, []fault{withGroups, kill}},
 		{"lanes that are released at once", releasesAtOnce, []fault{kill}},
 		{"a forwarded batch that nobody waits for", ignoresForwarded, []fault{kill}},
 		{"a batch that resumes at the next leader", batchMoves, []fault{split}},

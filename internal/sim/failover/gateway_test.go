@@ -149,6 +149,7 @@ type call struct {
 	fails      bool           // in the function
 	once       bool           // no fault permits a second run
 	// The rest is zero for ordinary calls.
+	levels   int           // of the nested calls that it has yet to make
 	takes    time.Duration // its run time
 	gateway  *scheduler    // of its first attempt
 	patience time.Duration // until its caller notices that the gateway has failed
@@ -216,6 +217,7 @@ func (w *world) call(c *call) {
 func (w *world) ran(m *wire.Run, r *run) {
 	c := w.callOf(m.Call.ID)
 	w.checkOrder(c)
+	w.checkJoin(c)
 	if c.batch != nil {
 		w.checkBatch(c.batch, r)
 	}

@@ -25,6 +25,7 @@ type node struct {
 
 // run is one execution of a function.
 type run struct {
+	group    *api.Group // of its nested calls
 	id       string
 	on       *node
 	began    time.Time
@@ -136,7 +137,7 @@ func (n *node) exec(a *nodeagent.Action) {
 	if n.late[a.Run] {
 		n.violated(call.ID, "a leader that was replaced starts the call on %s", n.name)
 	}
-	r := &run{id: call.ID, on: n, began: n.now}
+	r := &run{id: call.ID, on: n, began: n.now, group: call.Group}
 	n.running[r.id] = r
 	n.note(r.id, "%s runs it", n.name)
 	if len(n.running) > slots {
@@ -147,6 +148,7 @@ func (n *node) exec(a *nodeagent.Action) {
 		if n.running[r.id] == r && n.callOf(r.id).fails {
 			n.ended(r.id, box, api.OutcomeFunctionError)
 		} else if n.running[r.id] == r {
+			n.nest(r)
 			n.ended(r.id, box, api.OutcomeOK)
 		}
 	})
@@ -165,13 +167,14 @@ func (n *node) ended(id string, box uint64, o api.Outcome) {
 		return
 	}
 	took := max(n.now.Sub(n.running[id].began), 1)
+	group := n.running[id].group.Innermost()
 	delete(n.running, id)
 	if b := n.callOf(id).batch; b != nil && o == api.OutcomeOK {
 		b.handled()
 	}
 	n.in(0, func() {
 		n.zone.executed = append(n.zone.executed, execution{n, n.life})
-		ev := &nodeagent.Event{Kind: nodeagent.EvExecuted, ID: id, Sandbox: box, Outcome: o, Took: took}
+		ev := &nodeagent.Event{Kind: nodeagent.EvExecuted, ID: id, Sandbox: box, Outcome: o, Took: took, Group: group}
 		if o == api.OutcomeFunctionError {
 			ev.Code = api.CodeFunction
 		}

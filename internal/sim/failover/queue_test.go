@@ -70,6 +70,7 @@ func (w *world) cancel(c *call) {
 	if !w.createRecord(c.queued, &wire.Response{ID: c.name, Code: api.CodeCanceled}) {
 		return
 	}
+	w.mark(c.queued)
 	c.queued.removed = true
 	for _, s := range c.zone.schedulers {
 		if s.serves && s.partition == 0 && w.rng.IntN(4) > 0 {
@@ -85,7 +86,7 @@ func (w *world) createRecord(q *queued, a *wire.Response) (created bool) {
 	q.record, q.call.response = async.Record{Response: a, Written: w.now}, a
 	w.note(q.call.name, "its record is %q %s", a.Code, a.Message)
 	switch maxAge := maxAges[q.call.fn]; {
-	case a.Code == api.CodeCanceled:
+	case a.Code == api.CodeCanceled || a.Code == api.CodePrecondition:
 	case a.Code != api.CodeOK && maxAge > 0 && w.now.Sub(q.Accepted) > maxAge-time.Second: // also too late for a retry
 		if w.flawless && a.Code == api.CodeDeadline && len(q.call.runs) > 0 && !q.call.fails {
 			w.violated(q.call.name, "the call has expired, although it has run")
@@ -204,6 +205,9 @@ func (s *scheduler) store(a *async.Action) *async.Event {
 	}
 	if s.partition != 0 || s.rng.IntN(100) == 0 {
 		ev.Err = api.ErrUnavailable
+	}
+	if s.partition == 0 {
+		s.storeGroup(q, a, ev)
 	}
 	switch {
 	case s.partition != 0:

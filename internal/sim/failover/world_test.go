@@ -14,6 +14,9 @@ import (
 
 // world is one run.
 type world struct {
+	marked []string // the groups with failures
+	joins  int      // runs of final calls
+
 	homes bool // the two zones use home zones
 	// flawless: no machine with a call fails in this run, so no call may fail or run twice.
 	flawless  bool

@@ -26,6 +26,7 @@ func (s *Scope) allowsCall(m *Message, c *api.Invocation) bool {
 func callUp(s *Scope, m *Message, v *wire.Invoke) bool {
 	c := &v.Call
 	c.Exempt = false
+	c.Group = nil       // a group lives in one zone
 	if c.Keyed != nil { // otherwise it could name the result of another tenant
 		c.Keyed.Key, c.Keyed.Tenant = api.NewKeyed(c).Key, c.Tenant
 	}

@@ -102,7 +102,8 @@ func tenantOf(q *wire.Query) (tenant string, known bool) {
 		_, tenant, _ = strings.Cut(q.Arg, " ")
 		return tenant, true
 	case "activity", "search", "log", "logs", "check-source", "await-source", "skip-source", "skip-backlog",
-		"count-letters", "letters", "letter", "letter-payload", "resend-letter", "delete-letter", "queue", "cancel-queue":
+		"count-letters", "letters", "letter", "letter-payload", "resend-letter", "delete-letter", "queue", "cancel-queue",
+		"group":
 		var arg struct{ Tenant, Function string }
 		err := json.Unmarshal([]byte(q.Arg), &arg)
 		if q.Kind == "log" {

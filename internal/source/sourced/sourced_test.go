@@ -10,6 +10,7 @@ import (
 
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/base/tasks"
+	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
 	"github.com/rubato-faas/rubato/internal/source"
 )
 
@@ -148,12 +149,12 @@ func TestRepeatedMessageBecomesOneDeadLetter(t *testing.T) {
 		w.after(time.Second)
 		w.publish("b", "other")
 		w.after(time.Minute, "other", "behind")
-		letters, _, err := w.letters.List(t.Context(), "acme", "detect", "", 10)
+		letters, _, err := w.letters.List(t.Context(), deadletter.Filter{Tenant: "acme", Function: "detect"}, "", 10)
 		if err != nil || len(letters) != 1 || letters[0].Reason != "boom (message abcd1234-edge-0 of source readings)" {
 			t.Fatalf("%+v: %v", letters, err)
 		}
 		var resent queue
-		_, err = w.letters.Resend(t.Context(), &resent, "acme", letters[0].ID)
+		_, err = w.letters.Resend(t.Context(), &resent, "acme", letters[0].ID, false)
 		if err != nil || !strings.Contains(string(resent.Payload), `"data":"bad"`) || !resent.Async || !resent.Batch {
 			t.Errorf("resent as %+v: %v", resent, err)
 		}

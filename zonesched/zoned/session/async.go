@@ -33,10 +33,7 @@ func (m *Manager) InvokeAsync(ctx context.Context, inv *api.Invocation) error {
 	if err := e.Catalog.Ready(); err != nil {
 		return err
 	}
-	if _, ok := e.Catalog.Function(inv.FunctionID()); !ok {
-		return fmt.Errorf("%w: no function %q", api.ErrNotFound, inv.Function)
-	}
-	inv, err := e.Catalog.Resolve(inv)
+	inv, err := e.Async.Prepare(e.Catalog, inv)
 	if err != nil {
 		return err
 	}
@@ -109,6 +106,7 @@ func newAsyncRunner(e *env, c *Callers) *asyncRunner {
 func (r *asyncRunner) Settings(function string) async.Settings {
 	f, _ := r.Catalog.Function(function)
 	s := async.Settings{Controls: r.Catalog.Published(function).Controls, AtMostOnce: f.AtMostOnce, Web: f.Web != nil}
+	s.MakesCalls = len(f.Calls) > 0
 	tenant, _, _ := strings.Cut(function, "/")
 	if a := r.Catalog.Account(tenant); a != nil {
 		s.Tenant = async.TenantSettings{State: a.State, SinceMs: a.SinceMs, MaxRunning: a.Limits.MaxRunning}
