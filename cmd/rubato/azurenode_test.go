@@ -12,11 +12,11 @@ import (
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
-// azureFunctions is valid JavaScript and TypeScript, after an import of app and output.
+// azureFunctions is valid JavaScript and TypeScript, after its imports.
 const azureFunctions = `
 app.hook.preInvocation((context) => { context.hookData.seen = true; });
 app.hook.postInvocation((context) => {
-	if (context.hookData.seen && context.result) context.result["headers"] = { "x-test": "hook" };
+	if (context.hookData.seen && context.result?.constructor === Object) context.result["headers"] = { "x-test": "hook" };
 });
 app.http("hello", { authLevel: "function", handler: (request) => ({ body: "Hello, " + request.query.get("name") }) });
 app.http("reset", { authLevel: "admin", handler: () => ({ body: "reset" }) });
@@ -26,6 +26,9 @@ app.post("item", { route: "items/{id:int}/{view=full}", handler: async (request)
 app.get("any", { route: "files/{*path}", handler: (request) => ({ body: request.params.path }) });
 app.get("newest", { route: "files/newest", handler: () => ({ body: "the newest" }) });
 app.get("login", () => ({ status: 302, cookies: [{ name: "id", value: "a b", httpOnly: true, path: "/" }] }));
+app.get("empty", { route: "", handler: (_, context) => ({ body: context.traceContext.traceParent }) });
+app.deleteRequest("echo", async (request) => ({ body: "got " + await request.text() }));
+app.get("packed", () => new HttpResponse({ body: gzipSync("packed"), headers: { "content-encoding": "gzip" } }));
 app.get("nothing", async () => undefined);
 app.get("bug", async () => { throw new Error("a private detail"); });
 app.timer("sweep", { schedule: "0 */5 * * * *", handler: (timer, context) => context.log("swept", timer.isPastDue) });
@@ -38,15 +41,18 @@ if (process.env.QUEUES) {
 func azureApplication(language string, streams bool) map[string]string {
 	const manifest = `{"main": "%ssrc/{index.js,functions/*.js}", "dependencies": {"@azure/functions": "^4"}, %s}`
 	setup := fmt.Sprintf("app.setup({ enableHttpStream: %t });", streams)
-	files := map[string]string{"host.json": `{"version": "2.0"}`, "local.settings.json": `{"Values": {"A": "b"}}`}
+	files := map[string]string{
+		"host.json":           `{"version": "2.0", "extensions": {"http": {"customHeaders": {"Cache-Control": "no-store"}}}}`,
+		"local.settings.json": `{"Values": {"A": "b"}}`,
+	}
 	if language == "javascript" {
-		const imports = `const { app, output } = require("@azure/functions");`
+		const imports = `const { app, output, HttpResponse } = require("@azure/functions"), { gzipSync } = require("zlib");`
 		files["package.json"] = fmt.Sprintf(manifest, "", `"scripts": {"start": "func start"}`)
 		files["src/index.js"] = imports + setup
 		files["src/functions/all.js"] = imports + azureFunctions
 		return files
 	}
-	const imports = `import { app, output } from "@azure/functions";`
+	const imports = `import { app, output, HttpResponse } from "@azure/functions"; import { gzipSync } from "node:zlib";`
 	files["package.json"] = fmt.Sprintf(manifest, "dist/", `"type": "module",
 		"scripts": {"build": "tsc", "prestart": "npm run build", "start": "func start"},
 		"devDependencies": {"typescript": "latest", "@types/node": "^22"}`)
@@ -90,6 +96,8 @@ func TestCompatAzureNodeApplications(t *testing.T) {
 					"GET /api/files/a/b%20c": " a/b c$", "GET /api/files/newest": " the newest$",
 					"GET /api/login":   `^302 .*"id=a%20b; [Pp]ath=/; [Hh]ttp[Oo]nly"`,
 					"GET /api/nothing": "^204", "GET /api/bug": "^500 .* the function failed",
+					"GET /api/empty": `^200 .*"no-store".* 00-\w{32}-\w{16}-0\d$`, "DELETE /api/echo": " got $",
+					"GET /api/packed": " packed$", "GET /api/packed Accept-Encoding:gzip": " \x1f",
 					"POST /api/sweep": "^404", "POST /cdn-cgi/handler/scheduled?cron=sweep Host:localhost": "^404",
 				} {
 					expect(request, want)
@@ -104,6 +112,9 @@ func TestCompatAzureNodeApplications(t *testing.T) {
 				c.sh(t, dir, "rubato deploy orders . "+flag+
 					" --env QUEUES=1 --env AzureWebJobs.refund.Disabled=true --env AzureWebJobs_order_Disabled=1")
 				expect("GET /api/order", "^404")
+				c.sh(t, dir, "rubato deploy orders . "+flag+" --env AzureFunctionsJobHost__functions__0=Newest")
+				expect("GET /api/files/newest", "^200")
+				expect("GET /api/login", "^404")
 				c.sh(t, dir, "rubato schedule delete orders-sweep; rubato delete orders")
 			})
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"github.com/rubato-faas/rubato/internal/testkit/encodingtest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
 
@@ -253,4 +254,109 @@ func TestCompatWorkersRespondAsWithWrangler(t *testing.T) {
 			c.sh(t, dir, "rubato delete edge")
 		})
 	}
+}
+
+// visitWith sends an Accept-Encoding, and returns the page as the visitor sees it.
+func visitWith(t *testing.T, target, accepted string) string {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, target, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("Accept-Encoding", accepted)
+	resp, err := (&http.Transport{DisableCompression: true, DisableKeepAlives: true}).RoundTrip(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	return encodingtest.Read(t, resp, accepted)
+}
+
+func TestCompatWorkerdSendsReadableBodiesAndCollectsGarbage(t *testing.T) {
+	c := startModernCluster(t)
+	for name, date := range map[string]string{"current": "2026-06-01", "nobrotli": "2023-01-01"} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			writeSources(t, dir, map[string]string{
+				"package.json":  onlyWrangler,
+				"wrangler.toml": "name = 'edge'\nmain = 'index.js'\ncompatibility_date = '" + date + "'",
+				"index.js": `const recent = new Map(); let n = 0;
+				export default { async fetch(request) {
+					const { pathname, search } = new URL(request.url);
+					if (pathname === "/garbage") { // it keeps about 65 MB
+						for (const end = n + 13; n < end; recent.delete(n - 130)) {
+							recent.set(++n, Array.from({ length: 10000 }, (_, id) => ({ id, name: "n" + id + n })));
+						}
+						return new Response(String(n / 13));
+					}
+					const response = await fetch(search.slice(1), request);
+					if (pathname === "/own") return new Response(await response.text(), { headers: { "content-encoding": "gzip" } });
+					return pathname === "/relay" ? response : new HTMLRewriter().on("p", { element() {} }).transform(response);
+				} };`,
+			})
+			c.sh(t, dir, "rubato deploy edge . --build --single-server --network host")
+			base := c.server + "/function/edge." + tenantOf(t)
+			for _, preferred := range encodingtest.Encodings {
+				origin := encodingtest.Origin(t, preferred)
+				for _, accepted := range encodingtest.Visitors {
+					for _, path := range []string{"/relay?", "/rewrite?", "/own?"} {
+						if got := visitWith(t, base+path+origin, accepted); got != encodingtest.Page {
+							t.Errorf("%s, origin with %s, visitor with %q: %.80q", path, preferred, accepted, got)
+						}
+					}
+				}
+			}
+			for n := 1; n <= 70; n++ {
+				if got := visitWith(t, base+"/garbage", ""); got != fmt.Sprint(n) {
+					t.Fatalf("request %d got %.200s", n, got)
+				}
+			}
+			c.sh(t, dir, "rubato delete edge")
+		})
+	}
+}
+
+// Astro's generator downloads its templates from GitHub, so only its adapter comes from its own tool.
+func TestCompatFrameworksRunOnWorkerd(t *testing.T) {
+	c := startModernCluster(t)
+	for name, site := range map[string]struct{ generate, static string }{
+		"sveltekit": {`npx -y sv@latest create . --template minimal --types ts --no-dir-check --install npm \
+				--add sveltekit-adapter=adapter:cloudflare+cfTarget:workers
+			npm run gen
+			mkdir src/routes/hello
+			echo 'export const load = ({ url }) => ({ name: url.searchParams.get("name") });' >src/routes/hello/+page.server.ts
+			echo '<script>let { data } = $props();</script><p>Hello, {data.name}</p>' >src/routes/hello/+page.svelte`,
+			"/robots.txt"},
+		"astro": {`echo '{"name": "site", "type": "module", "scripts": {"build": "astro build"}}' >package.json
+			npm install astro
+			npx astro add cloudflare --yes
+			mkdir -p src/pages
+			echo '<h1>Static</h1>' >src/pages/index.astro
+			printf '%s\n' --- 'export const prerender = false;' --- \
+				'<p>Hello, {Astro.url.searchParams.get("name")}</p>' >src/pages/hello.astro
+			if [ ! -e wrangler.jsonc ]; then
+				rubato deploy site . --build --runtime workerd 2>&1 | grep 'cloudflare.config.ts is for'
+			fi
+			` + guideFile(t, "wrangler.jsonc") + `
+			rubato deploy site . --build 2>&1 | grep 'SESSION (storage without an ID).*session: false'
+			sed -i 's/adapter: cloudflare()/session: false, adapter: cloudflare({ imageService: "compile" })/' astro.config.mjs`,
+			"/"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			c.sh(t, dir, site.generate+"\nrubato deploy site . --build\nrubato functions site -o json | grep rubato-workerd.sh")
+			base := c.server + "/function/site." + tenantOf(t)
+			for path, want := range map[string]string{"/hello?name=Ada": "Hello, Ada", site.static: ""} {
+				if got := describeResponse(t, base, "GET "+path); !strings.HasPrefix(got, "200") || !strings.Contains(got, want) {
+					t.Errorf("%s: %.300s", path, got)
+				}
+			}
+			c.sh(t, dir, "rubato delete site")
+		})
+	}
+}
+
+// guideFile returns a command that writes the guide's JSON to a file.
+func guideFile(t *testing.T, name string) string {
+	return "cat >" + name + " <<'END'\n" + strings.TrimSpace(firstSnippet(t, "guides/platforms.md", "json")) + "\nEND"
 }

@@ -59,13 +59,15 @@ const decode = (data, encoding) => Buffer.from(data, encoding === "base64" ? "ba
 /**
  * Calls the function for an event, if the variable of that name has one. It returns what the function returns.
  * @param {Env} env
+ * @param {string} requestId
  * @param {string} eventType
  * @param {{request: EventRequest, response?: EventResponse}} records
  */
-async function trigger(env, eventType, records) {
+async function trigger(env, requestId, eventType, records) {
   const name = env[eventType.toUpperCase().replace("-", "_")];
   if (!name) return records.response ?? records.request;
-  const config = { eventType, distributionDomainName: records.request.headers.host?.[0].value };
+  const distributionDomainName = records.request.headers.host?.[0].value;
+  const config = { eventType, requestId, distributionDomainName, distributionId: env.K_SERVICE };
   const body = JSON.stringify({ Records: [{ cf: { config, ...records } }] });
   const result = await fetch(`${env.RUBATO_CALLS_URL}/v1/functions/${name}/invoke`, { method: "POST", body });
   if (!result.ok) throw new Error(`${name}: ${await result.text()}`);
@@ -159,25 +161,27 @@ export default {
    * @param {Env} env
    */
   async fetch(visit, env) {
+    const id = visit.headers.get("x-request-id") ?? crypto.randomUUID();
     const sent = await readBody(visit);
     if (!sent) return new Response(null, { status: 413 });
-    const viewerRequest = await trigger(env, "viewer-request", { request: toEventRequest(visit, sent) });
+    const viewerRequest = await trigger(env, id, "viewer-request", { request: toEventRequest(visit, sent) });
     if (viewerRequest.status) return respond(viewerRequest); // a handler may respond itself
 
     const origin = { custom: toOrigin(env.ORIGIN) };
-    const request = await trigger(env, "origin-request", { request: { ...viewerRequest, origin } });
+    const request = await trigger(env, id, "origin-request", { request: { ...viewerRequest, origin } });
     let response = request;
     let originBody = null;
     if (!request.status) {
       const received = await askOrigin(request, sent);
       originBody = received.body;
-      const head = { status: String(received.status), headers: toEventHeaders(received.headers) };
-      response = await trigger(env, "origin-response", { request, response: head });
+      const { status, statusText: statusDescription } = received;
+      const head = { status: String(status), statusDescription, headers: toEventHeaders(received.headers) };
+      response = await trigger(env, id, "origin-response", { request, response: head });
       if (received.status >= 400) return respond(response, originBody); // CloudFront skips the last event then
     }
 
     const { body, bodyEncoding, ...head } = { headers: {}, ...response }; // a generated response may have none
-    const changed = await trigger(env, "viewer-response", { request: viewerRequest, response: head });
+    const changed = await trigger(env, id, "viewer-response", { request: viewerRequest, response: head });
     return respond({ body, bodyEncoding, ...changed, status: head.status }, originBody);
   },
 };

@@ -61,6 +61,12 @@ func newTraces(ctx context.Context, scheduler string, log *slog.Logger) *traces 
 	if endpoint == "" {
 		return nil
 	}
+	// The SDK leaves these two to its program.
+	isDisabled := strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true")
+	if isDisabled || strings.EqualFold(os.Getenv("OTEL_TRACES_EXPORTER"), "none") {
+		log.Info("no traces: OTEL_SDK_DISABLED or OTEL_TRACES_EXPORTER turns them off")
+		return nil
+	}
 	// Without a host, the libraries would use their default address.
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {

@@ -291,3 +291,16 @@ func TestTracesNeedAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestTracesCanBeTurnedOff(t *testing.T) {
+	for name, value := range map[string]string{"OTEL_SDK_DISABLED": "TRUE", "OTEL_TRACES_EXPORTER": "none"} {
+		t.Run(name, func(t *testing.T) {
+			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", newCollector(t).url)
+			t.Setenv(name, value)
+			log, lines := logtest.New()
+			if tracer, _ := daemons.TracerOf(t.Context(), "s1", log); tracer != nil || len(lines) != 1 {
+				t.Errorf("%v, %d messages", tracer, len(lines))
+			}
+		})
+	}
+}

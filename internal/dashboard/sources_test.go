@@ -40,5 +40,4 @@ func TestIntegrationSourcesShowTheirZones(t *testing.T) {
 	if c := <-sent; c != "POST /sources/s/skip?zone=edge " {
 		t.Errorf("the page sent %q", c)
 	}
-	visit(t, cluster(nil, nil), "sources", text("a release without sources"))
 }

@@ -11,18 +11,17 @@ import (
 // The gateway is of 0.10.0, so the page itself filters the tenants, and cuts them into pages.
 func TestIntegrationTenantsAreFoundAmongMany(t *testing.T) {
 	t.Parallel()
-	accounts := make([]string, 10_000)
+	accounts := make([]string, 199)
 	for i := range accounts {
 		accounts[i] = fmt.Sprintf(`{"name":"t%d","state":"active","limits":{}}`, i)
 	}
 	const acme = `{"name":"acme","state":"suspended","limits":{"max_running":8,"zones":["eu"]}}`
 	const page = "/tenants?limit=200&accounts=true&%sstate=active&state=suspended&state=deleting"
-	const unfiltered = `{"tenants":[],"missing":[]}`
 	got := visit(t, cluster(map[string]string{
-		fmt.Sprintf(page, ""): unfiltered, fmt.Sprintf(page, "search=ACM&"): unfiltered,
-		"/accounts": "[" + strings.Join(accounts, ",") + "," + acme + `,{"name":"gone","state":"deleted","limits":{}}]`,
-		"/tenants?limit=10000": `{"tenants":[{"tenant":"filed","functions":3,"running":2,"waiting":1,"share":1,
-			"refused":[{"count":4},{"count":3}]}],"missing":["edge"]}`,
+		fmt.Sprintf(page, "search=ACM&"): `{"accounts":[` + acme + `],"tenants":[],"more":0,"missing":[]}`,
+		fmt.Sprintf(page, ""): `{"accounts":[` + strings.Join(accounts, ",") + `],"more":9802,"missing":["edge"],
+			"tenants":[{"tenant":"filed","functions":3,"running":2,"waiting":1,"share":1,
+			"refused":[{"count":4},{"count":3}]}]}`,
 		"/tenants/acme": acme,
 		"/usage?tenant=acme&by=tenant": `{"month":"2026-12","missing":[{"message":"zone us is missing"}],
 			"rows":[{"calls":12345,"run_seconds":1.25,"gb_seconds":7,"stored_bytes":2048}]}`,

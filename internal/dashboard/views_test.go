@@ -21,8 +21,11 @@ import (
 func cluster(answers map[string]string, got chan<- string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		what := strings.TrimPrefix(r.Method+" "+strings.TrimPrefix(r.URL.RequestURI(), "/v1"), "GET ")
-		if strings.HasPrefix(what, "/functions?all=1&") { // the page applies the filters and the limit too
+		if strings.HasPrefix(what, "/functions?all=1&") { // only the filter by application has other answers
 			what = "/functions?all=1"
+			if byApp := "app=" + r.URL.Query().Get("app"); answers[byApp] != "" {
+				what = byApp
+			}
 		}
 		answer := cmp.Or(answers[what], `404 {"code":"not_found","message":"not found"}`)
 		if r.Method != http.MethodGet {
@@ -440,6 +443,8 @@ func TestIntegrationFunctionsAreFilteredByApplication(t *testing.T) {
 	got := visit(t, cluster(map[string]string{
 		"/functions?all=1": `[{"tenant":"default","name":"cart","app":"shop"},{"tenant":"default","name":"alone"},
 			{"tenant":"acme","name":"pay","app":"shop"}]`,
+		"app=default/shop": `[{"tenant":"default","name":"cart","app":"shop"}]`,
+		"app=acme/shop":    `[{"tenant":"acme","name":"pay","app":"shop"}]`, "app=default/gone": "[]",
 	}, nil), "function?app=default/shop", `
 		const names = () => [...document.querySelectorAll("tbody th")].map(th => th.innerText).join();
 		await until(() => names() === "cart");
@@ -470,8 +475,7 @@ func TestIntegrationFunctionShowsSettingsVersionsAndSandboxes(t *testing.T) {
 		"/functions?all=1": "[" + function + "]", "/functions/f": function,
 		"/activity?minutes=15&function=acme%2Ff": activity(allCovered),
 	}
-	visit(t, cluster(responses, nil), "function?name=acme/f", // as from a cluster of 0.5.0
-		text("Without a version: 100 calls, 8 errors", "the gateway runs an older release"))
+	visit(t, cluster(responses, nil), "function?name=acme/f", text("Without a version: 100 calls, 8 errors"))
 
 	responses = maps.Clone(responses)
 	maps.Copy(responses, map[string]string{
@@ -489,7 +493,7 @@ func TestIntegrationFunctionShowsSettingsVersionsAndSandboxes(t *testing.T) {
 	for _, want := range []string{
 		"Servers one for all calls", "Affinity key from " + evil, "May call g, h",
 		"2 live 10 % 10 7 70 % 1 live 90 % 89 0 0 %", "Without a version: 1 call, 1 error",
-		"n1 idle 1 0 3 min 5 s 2 s n1 busy 2 3 4 s –", "more than can be listed", "older release): edge/n9",
+		"n1 idle 1 0 3 min 5 s 2 s n1 busy 2 3 4 s –", "more than can be listed", "(no response): edge/n9",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing in:\n%s", want, got)

@@ -34,7 +34,15 @@ type azureHost struct {
 		EnableForwardingHTTPRequest, EnableProxyingHTTPRequest bool
 		HTTP                                                   struct{ DefaultAuthorizationLevel string }
 	}
-	Extensions struct{ HTTP struct{ RoutePrefix *string } }
+	Functions       []string
+	FunctionTimeout any
+	Extensions      struct {
+		HTTP struct {
+			RoutePrefix   *string
+			CustomHeaders map[string]any
+			HSTS          struct{ IsEnabled bool }
+		}
+	}
 }
 
 // isMCP reports whether the profile implies request forwarding, and a function for all paths.
@@ -57,6 +65,17 @@ type azureFunction struct {
 }
 
 func (h *azureHost) prefix() string { return *cmp.Or(h.Extensions.HTTP.RoutePrefix, new("api")) }
+
+// forAdapter adds to an adapter's settings what both adapters apply.
+func (h *azureHost) forAdapter(settings map[string]any) map[string]any {
+	if len(h.Functions) > 0 {
+		settings["listed"] = h.Functions
+	}
+	if headers := h.Extensions.HTTP.CustomHeaders; len(headers) > 0 {
+		settings["headers"] = headers
+	}
+	return settings
+}
 
 // azureFunctionFiles returns each function's function.json, in order of name.
 func azureFunctionFiles(names map[string]*zip.File) (files []*zip.File) {
@@ -100,7 +119,7 @@ func (a *Artifact) azure(names map[string]*zip.File) error {
 		a.Command = command
 		return nil
 	}
-	settings, err := json.Marshal(map[string]any{"command": command, "functions": functions})
+	settings, err := json.Marshal(host.forAdapter(map[string]any{"command": command, "functions": functions}))
 	a.replace("rubato_azure.json", settings)
 	a.replace("rubato_azure.py", azureAdapter)
 	a.Interpreter, a.Handler = Python, azureHandler
@@ -169,7 +188,11 @@ func azureArgument(argument string) string {
 
 // azureFunctions returns the functions with an HTTP trigger, in the order in which their routes are tried.
 func (a *Artifact) azureFunctions(names map[string]*zip.File, host *azureHost) (all []azureFunction, err error) {
+	isIgnored := funcIgnored(names)
 	for _, file := range azureFunctionFiles(names) {
+		if isIgnored(NameOf(file)) {
+			continue
+		}
 		f, err := a.azureFunction(file, host.prefix(), false)
 		if err != nil {
 			return nil, fmt.Errorf("%w: %s: %w", ErrUnclear, NameOf(file), err)
@@ -188,9 +211,8 @@ func (a *Artifact) azureFunction(file *zip.File, prefix string, evenDisabled boo
 	var doc struct {
 		Disabled any // a boolean, or the name of a setting
 		Bindings []struct {
-			Type, Name, AuthLevel string
-			Route                 *string
-			Methods               []string
+			Type, Name, AuthLevel, Route string
+			Methods                      []string
 		}
 	}
 	text, err := source(file)
@@ -206,9 +228,7 @@ func (a *Artifact) azureFunction(file *zip.File, prefix string, evenDisabled boo
 		switch kind := strings.ToLower(b.Type); {
 		case kind == "httptrigger":
 			f.Request, f.Methods = b.Name, b.Methods
-			if b.Route != nil {
-				route = *b.Route
-			}
+			route = cmp.Or(b.Route, route)
 			f.needsKey = !strings.EqualFold(b.AuthLevel, "anonymous")
 		case kind == "http":
 			f.Output = b.Name

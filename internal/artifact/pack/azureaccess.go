@@ -18,14 +18,14 @@ type Forwarded struct {
 	Name string
 	// Routes are values of api.Extras.Routes for its HTTP trigger, if it has one.
 	Routes []string
-	// Enabled: it has an HTTP trigger, and its function.json does not disable it.
+	// Enabled: it has an HTTP trigger, and neither its function.json nor .funcignore disables it.
 	Enabled bool
 }
 
 // keyedRE matches the settings of a trigger that needs a key, in the Node.js model v4.
 var keyedRE = regexp.MustCompile("(?i)\\bauthLevel[\"']?\\s*:\\s*[\"'`](?:function|admin)")
 
-// findKeyed sets Forwarded, Keyed and AzureApplication. Call it once it is known how the content starts.
+// findKeyed sets Forwarded, Keyed, Azure and AzureApplication. Call it once it is known how the content starts.
 func (a *Artifact) findKeyed(names map[string]*zip.File) {
 	if names["host.json"] == nil {
 		return
@@ -37,9 +37,16 @@ func (a *Artifact) findKeyed(names map[string]*zip.File) {
 	}
 	var host azureHost
 	text, _ = source(names["host.json"])
-	if UnmarshalJSONC(text, &host) != nil && decodeJSON(text, &host) != nil || host.CustomHandler == nil {
+	if UnmarshalJSONC(text, &host) != nil && decodeJSON(text, &host) != nil {
 		return
 	}
+	if host.CustomHandler != nil || a.Handler == AzureNodeHandler {
+		a.readHostSettings(text, &host)
+	}
+	if host.CustomHandler == nil {
+		return
+	}
+	isIgnored := funcIgnored(names)
 	if level := host.CustomHandler.HTTP.DefaultAuthorizationLevel; host.isMCP() && !strings.EqualFold(level, "anonymous") {
 		a.Keyed = append(a.Keyed, Forwarded{Name: "host.json (customHandler.http.defaultAuthorizationLevel)"})
 	}
@@ -48,7 +55,7 @@ func (a *Artifact) findKeyed(names map[string]*zip.File) {
 		trigger, _ := new(Artifact).azureFunction(file, host.prefix(), true) // a disabled one may be invalid
 		if trigger != nil {
 			f.Routes = trigger.routes()
-			f.Enabled = !trigger.disabled
+			f.Enabled = !trigger.disabled && !isIgnored(NameOf(file))
 		}
 		if f.Enabled && trigger.needsKey {
 			a.Keyed = append(a.Keyed, f)

@@ -47,7 +47,39 @@ func azureMain(packageJSON []byte) (glob string, pattern *regexp.Regexp) {
 	if version == "" || oldVersionRE.MatchString(version) || startsOtherwise {
 		return "", nil
 	}
-	return doc.Main, globRegexp(path.Clean(strings.ReplaceAll(doc.Main, `\`, "/")))
+	return doc.Main, globRegexp(cleanGlob(doc.Main))
+}
+
+func cleanGlob(glob string) string { return path.Clean(strings.ReplaceAll(glob, `\`, "/")) }
+
+// maxExpansions limits the work for the braces of a pattern. Beyond it, files load in the order of their names.
+const maxExpansions = 1000
+
+var bracesRE = regexp.MustCompile(`\{[^{}]*\}`)
+
+// literalsFirst orders files as Azure loads them: first those that the pattern names without a wildcard, in its order.
+func literalsFirst(files []string, glob string) {
+	patterns := []string{cleanGlob(glob)}
+	for i := 0; i < len(patterns) && len(patterns) < maxExpansions; {
+		p := patterns[i]
+		at := bracesRE.FindStringIndex(p)
+		if at == nil {
+			i++
+			continue
+		}
+		var expanded []string
+		for choice := range strings.SplitSeq(p[at[0]+1:at[1]-1], ",") {
+			expanded = append(expanded, p[:at[0]]+choice+p[at[1]:])
+		}
+		patterns = slices.Replace(patterns, i, i+1, expanded...)
+	}
+	rank := func(file string) int {
+		if i := slices.Index(patterns, file); i >= 0 {
+			return i
+		}
+		return len(patterns)
+	}
+	slices.SortStableFunc(files, func(a, b string) int { return rank(a) - rank(b) })
 }
 
 // oldVersionRE matches a range of npm that begins below 4. Those versions have only types.
@@ -105,8 +137,9 @@ func (a *Artifact) azureNode(names map[string]*zip.File) error {
 		return fmt.Errorf("%w: host.json: %w", ErrUnclear, err)
 	}
 	var files []string
+	isIgnored := funcIgnored(names)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if languageOf(name) != Node || strings.Contains("/"+name, "/node_modules/") {
+		if languageOf(name) != Node || strings.Contains("/"+name, "/node_modules/") || isIgnored(name) {
 			continue
 		}
 		if main.MatchString(name) {
@@ -115,13 +148,15 @@ func (a *Artifact) azureNode(names map[string]*zip.File) error {
 		a.findTimers(names[name])
 	}
 	if len(files) == 0 {
-		return fmt.Errorf("%w: no JavaScript file matches %s, which is main in package.json", ErrUnclear, glob)
+		return fmt.Errorf("%w: no JavaScript file matches %s, which is main in package.json, and is not in "+
+			".funcignore", ErrUnclear, glob)
 	}
+	literalsFirst(files, glob)
 	a.omitLocalSettings(names)
 	a.Interpreter = Node
 	a.Handler = AzureNodeHandler
 	a.Guessed = "an Azure Functions application for Node.js: " + glob
-	return a.addAzureAdapter(map[string]any{"files": files, "prefix": host.prefix()})
+	return a.addAzureAdapter(host.forAdapter(map[string]any{"files": files, "prefix": host.prefix()}))
 }
 
 func (a *Artifact) addAzureAdapter(settings map[string]any) error {

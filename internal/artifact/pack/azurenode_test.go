@@ -31,8 +31,11 @@ func TestAzureNodeModelIsDetectedLast(t *testing.T) {
 		"own start script": {files{"package.json": manifest("^4.0.0", "node src/other.js")}, "node src/other.js"},
 		"Procfile":         {files{"Procfile": "web: node a.js"}, "node a.js"},
 		"model v3":         {files{"package.json": manifest("^3.5.0", "func start")}, "with @azure/functions 4"},
-		"not built":        {files{".rubatoignore": "src"}, "no JavaScript file matches ./src/{index.js,"},
-		"Python":           {files{"package.json": "{}", "function_app.py": ""}, "model for Python is not supported"},
+		"order": {files{"package.json": strings.Replace(app["package.json"], "{index.js,", "{*.js,{other,index}.js,", 1),
+			"src/a.js": ""}, `["src/other.js","src/index.js","src/a.js","src/jobs/a/b.js"]`},
+		".funcignore": {files{".funcignore": "\ufeffjobs\r\nnode_modules"}, `["src/index.js"],"prefix":""} []`},
+		"not built":   {files{".rubatoignore": "src"}, "no JavaScript file matches ./src/{index.js,"},
+		"Python":      {files{"package.json": "{}", "function_app.py": ""}, "model for Python is not supported"},
 	} {
 		dir := t.TempDir()
 		for file, text := range with(app, c.changes) {
@@ -73,6 +76,31 @@ func TestBuiltServerIsNoAzureMain(t *testing.T) {
 		dir := folder(t, files{"host.json": "{}", "package.json": fmt.Sprintf(manifest, c.scripts), "index.js": c.code})
 		if got := pack.IsAzureMain(dir, "index.js"); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}
+
+func TestEveryKeyOfHostJSONIsAppliedHarmlessOrNamed(t *testing.T) {
+	for host, want := range map[string]string{
+		`"version": "2.0", "logging": {"a": 1}, "ExtensionBundle": {"id": "b"}`: "&{[] 0s} []",
+		`"functions": ["a"], "functionTimeout": "00:10:00"`:                     "&{[a] 10m0s} []",
+		`"functionTimeout": "1.02:00:30"`:                                       "26h0m30s} []",
+		`"functionTimeout": "soon"`:                                             `ignored in host.json: ["functionTimeout"]`,
+		`"retry": {"n": 1}, "extensions": {"http": {"novel": 1}}`:               `["extensions.http.novel" "retry.n"]`,
+	} {
+		dir := t.TempDir()
+		for name, text := range (files{"host.json": "{" + host + "}", "index.js": "",
+			"package.json": `{"main": "index.js", "dependencies": {"@azure/functions": "4"}}`}) {
+			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		a, err := pack.OpenServer(dir, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(a.Azure, " ", a.Expects); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %s", host, got, want)
 		}
 	}
 }

@@ -61,6 +61,8 @@ type Artifact struct {
 	Keyed []Forwarded
 	// AzureApplication: it has an application of Azure's Node.js model v4, whatever runs it.
 	AzureApplication bool
+	// Azure is nil unless it is such an application, or a custom handler.
+	Azure *AzureSettings
 	// Timers are those of an Azure application for Node.js.
 	Timers []Timer
 	// MemoryMB and Concurrency are defaults that suit the content; 0 if it has none.

@@ -46,7 +46,12 @@ def start_handler(command: str) -> int:
 
 
 def is_disabled(name: str) -> bool:
-    """Reads the setting of Azure that turns a function off. On Linux it may have '_' in place of '.'."""
+    """Reads the settings of Azure that turn a function off. On Linux they may have '_' in place of '.'."""
+    listed = {f"azurefunctionsjobhost__functions__{i}": entry for i, entry in enumerate(SETTINGS.get("listed", []))}
+    listed.update((key.lower(), entry) for key, entry in os.environ.items()
+                  if key.lower().startswith("azurefunctionsjobhost__functions__"))
+    if listed and name.lower() not in map(str.lower, listed.values()):
+        return True
     keys = (f"azurewebjobs.{name}.disabled".lower(), f"azurewebjobs_{name}_disabled".lower())
     return any(key.lower() in keys and value.lower() in ("true", "1") for key, value in os.environ.items())
 
@@ -140,6 +145,7 @@ def handle(env: dict[str, Any]) -> tuple[int, dict[str, Any], bytes]:
 
 def application(env: dict[str, Any], start_response: Callable[..., Any]) -> list[bytes]:
     status, headers, body = handle(env)
+    headers = {**{name.title(): value for name, value in SETTINGS.get("headers", {}).items()}, **headers}
     start_response(f"{status} {http.client.responses.get(status, '')}", [
         (name, str(value)) for name, values in headers.items()
         for value in (values if isinstance(values, list) else [values])])

@@ -38,10 +38,46 @@ func HasWranglerFile(dir string) bool {
 	return slices.ContainsFunc(WranglerFiles, func(name string) bool { return Exists(filepath.Join(dir, name)) })
 }
 
+// NoCloudflareConfig explains HasOnlyCloudflareConfig.
+const NoCloudflareConfig = "cloudflare.config.ts is for Cloudflare's command cf, which is not supported. Move its " +
+	`settings to wrangler.jsonc, run "npm install --save-dev wrangler@4", and remove cf from the build script`
+
+// HasOnlyCloudflareConfig reports whether a project is configured for Cloudflare's command cf, and not for Wrangler.
+func HasOnlyCloudflareConfig(dir string) bool {
+	return Exists(filepath.Join(dir, "cloudflare.config.ts")) && !HasWranglerFile(dir)
+}
+
+// wrangler4RE matches the ranges of npm that give version 4.
+var wrangler4RE = regexp.MustCompile(`^(?:[~^>=v\s]*4(?:\.|$)|latest$)`)
+
+// SuitsWorkerd reports whether dir has a Worker or a static site that depends on Wrangler 4, which brings workerd.
+func SuitsWorkerd(dir string) bool {
+	var doc struct{ Dependencies, DevDependencies map[string]string }
+	text, _ := ReadFile(filepath.Join(dir, "package.json"), maxSourceBytes) // a Worker needs none
+	if json.Unmarshal(bom.Decode(text), &doc) != nil ||
+		!wrangler4RE.MatchString(cmp.Or(doc.DevDependencies["wrangler"], doc.Dependencies["wrangler"])) {
+		return false
+	}
+	_, w, _ := ReadWrangler(dir) // package foreign reports a malformed one
+	return w != nil && (w.Main != "" || slices.Contains(w.Others, "assets"))
+}
+
+// ReadWrangler returns the name of a project's file, which is empty if it has none, and its settings.
+func ReadWrangler(dir string) (name string, _ *Wrangler, _ error) {
+	for _, name := range WranglerFiles {
+		if text, _ := ReadFile(filepath.Join(dir, name), maxSourceBytes); len(text) > 0 { // most projects lack it
+			w, err := ParseWrangler(name, text)
+			return name, w, err
+		}
+	}
+	return "", nil, nil
+}
+
 // Wrangler has the settings of a Worker.
 type Wrangler struct {
 	Name, Main string
 	Vars       map[string]any
+	Env        map[string]any // its environments
 	Triggers   struct{ Crons []string }
 	// Others are the remaining keys, except the harmless ones, in order.
 	Others []string `json:"-" toml:"-"`

@@ -10,9 +10,11 @@ import (
 
 // configFormat is workerd's configuration in Cap'n Proto's text format. Its arguments are the Worker's service and the
 // binding to it. A static site has neither. The Worker reaches the same networks as any other function.
+// rubato-workerd.sh replaces the line #heap.
 const configFormat = `using Workerd = import "/workerd/workerd.capnp";
 
 const config :Workerd.Config = (
+  #heap
   services = [
 %s
     (name = "front", worker = (

@@ -37,6 +37,7 @@ type site struct {
 	AssetsFirst             []string         `json:"assetsFirst"`
 	HasRoutes               bool             `json:"hasRoutes"`
 	NavigationPrefersAssets bool             `json:"navigationPrefersAssets"`
+	Encodings               []string         `json:"encodings"`
 	Redirects               []redirect       `json:"redirects"`
 	Headers                 []*headerRule    `json:"headers"`
 
@@ -62,6 +63,7 @@ func newSite(a *Assets, u *upload) *site {
 		HTMLHandling:            cmp.Or(a.HTMLHandling, "auto-trailing-slash"),
 		NotFoundHandling:        cmp.Or(a.NotFoundHandling, "none"),
 		NavigationPrefersAssets: u.navigationPrefersAssets(),
+		Encodings:               u.encodings(),
 	}
 	if a.RunWorkerFirst == true {
 		s.WorkerFirst = []string{globPattern("*")}

@@ -39,7 +39,7 @@ const (
 	bindingText   = "plain_text"
 	bindingJSON   = "json"
 	bindingAssets = "assets"
-	bindingSecret = "inherit" // one of secrets.required, whose value the function's secrets provide
+	bindingSecret = "inherit" // one of secrets.required, or else storage that Cloudflare would create
 )
 
 type module struct {
@@ -99,16 +99,26 @@ func (u *upload) addPart(part *multipart.Part) error {
 }
 
 // check rejects what needs Cloudflare's other services.
-func (u *upload) check() error {
+func (u *upload) check(secrets []string) error {
 	var others []string
+	advice := ""
 	for _, b := range u.Bindings {
-		if !slices.Contains([]string{bindingText, bindingJSON, bindingAssets, bindingSecret}, b.Type) {
+		switch {
+		case b.Type == bindingSecret && !slices.Contains(secrets, b.Name):
+			others = append(others, b.Name+" (storage without an ID)")
+		case !slices.Contains([]string{bindingText, bindingJSON, bindingAssets, bindingSecret}, b.Type):
 			others = append(others, fmt.Sprintf("%s (%s)", b.Name, b.Type))
+		default:
+			continue
+		}
+		if b.Name == "SESSION" || b.Name == "IMAGES" {
+			advice = `. Astro adds SESSION and IMAGES unless astro.config.mjs has session: false and ` +
+				`cloudflare({ imageService: "compile" })`
 		}
 	}
 	if len(others) > 0 {
 		return errors.New("these bindings are not supported: " + strings.Join(others, ", ") + ". A Worker can have " +
-			"variables, secrets and static assets; it reaches a database or another service through the network")
+			"variables, secrets and static assets; it reaches a database or another service through the network" + advice)
 	}
 	for _, m := range u.modules {
 		if moduleFields[m.contentType] == "" {
@@ -119,11 +129,21 @@ func (u *upload) check() error {
 	return nil
 }
 
+// hasFlag reports whether a compatibility flag is on. since is the date from which it is, unless the flag off is set.
+func (u *upload) hasFlag(on, off, since string) bool {
+	isOn := u.CompatibilityDate >= since || slices.Contains(u.CompatibilityFlags, on)
+	return isOn && !slices.Contains(u.CompatibilityFlags, off)
+}
+
 // navigationPrefersAssets reports whether not_found_handling applies to a browser's navigation before the Worker does.
 func (u *upload) navigationPrefersAssets() bool {
-	if slices.Contains(u.CompatibilityFlags, "assets_navigation_has_no_effect") {
-		return false
+	return u.hasFlag("assets_navigation_prefers_asset_serving", "assets_navigation_has_no_effect", "2025-04-01")
+}
+
+// encodings returns the values of Content-Encoding that workerd decodes for the Worker.
+func (u *upload) encodings() []string {
+	if u.hasFlag("brotli_content_encoding", "no_brotli_content_encoding", "2024-04-29") {
+		return []string{"br", "gzip"}
 	}
-	return u.CompatibilityDate >= "2025-04-01" ||
-		slices.Contains(u.CompatibilityFlags, "assets_navigation_prefers_asset_serving")
+	return []string{"gzip"}
 }

@@ -30,6 +30,8 @@ const (
 	// Command starts the package. Gateways recognize a Worker by the word workerd in it. Deployed versions are
 	// recognized by all of it, so it must not change.
 	Command = api.WorkerdCommand
+	// Revision must grow when Write makes another package of the same project, so that cached builds are made again.
+	Revision = 2
 	// MemoryMB is the default limit: Cloudflare's 128 MB for a Worker, and as much for the runtime.
 	MemoryMB = 256
 )
@@ -46,6 +48,8 @@ type Project struct {
 	Main string
 	// Assets is nil without static assets.
 	Assets *Assets
+	// Secrets are the names in secrets.required.
+	Secrets []string
 	// NewestDate is the latest compatibility date that the project's workerd supports.
 	NewestDate string
 }
@@ -59,7 +63,7 @@ func Write(dir string, p *Project, body []byte) (warnings []string, err error) {
 	if p.Main == "" {
 		u.modules = nil // Wrangler may add a placeholder
 	}
-	if err := u.check(); err != nil {
+	if err := u.check(p.Secrets); err != nil {
 		return nil, err
 	}
 	s := newSite(p.Assets, u)

@@ -58,6 +58,7 @@ func written(t *testing.T, assets Assets, metadata string, sources map[string]st
 	}
 	dir = t.TempDir()
 	p := &Project{Main: filepath.Join(assets.Directory, "server", "index.js"), Assets: &assets, NewestDate: "2026-06-01"}
+	p.Secrets = []string{"SECRET"}
 	all, err := Write(dir, p, uploadOf(t, metadata, "text/plain"))
 	if err != nil {
 		t.Fatal(err)
@@ -76,13 +77,15 @@ func read(t *testing.T, parts ...string) string {
 
 func TestOtherServicesAreRejectedByName(t *testing.T) {
 	const bindings = `, "bindings": [{"name": "A", "type": "plain_text"}, {"name": "CARTS", "type": "kv_namespace"},
-		{"name": "KEY", "type": "inherit"}, {"name": "NEW", "type": "novel"}]`
+		{"name": "KEY", "type": "inherit"}, {"name": "NEW", "type": "novel"}, {"name": "SESSION", "type": "inherit"}]`
 	for want, body := range map[string][]byte{
-		"supported: CARTS (kv_namespace), NEW (novel).": uploadOf(t, bindings, "text/plain"),
-		`module other has the type "text/x-python"`:     uploadOf(t, "", "text/x-python"),
-		"read Wrangler's output":                        uploadOf(t, "", "text/plain")[:300],
+		"supported: CARTS (kv_namespace), NEW (novel), SESSION (storage": uploadOf(t, bindings, "text/plain"),
+
+		"session: false": uploadOf(t, bindings, "text/plain"),
+		`module other has the type "text/x-python"`: uploadOf(t, "", "text/x-python"),
+		"read Wrangler's output":                    uploadOf(t, "", "text/plain")[:300],
 	} {
-		_, err := Write(t.TempDir(), &Project{Main: "index.js"}, body)
+		_, err := Write(t.TempDir(), &Project{Main: "index.js", Secrets: []string{"KEY"}}, body)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
@@ -144,6 +147,15 @@ func TestVariablesOverrideWranglers(t *testing.T) {
 	}
 	if regexp.MustCompile(`hidden|LINE|A"B|2030`).Match(out) || !strings.Contains(warnings, "replaces 2030-01-01") {
 		t.Errorf("warnings: %s\nconfiguration: %s", warnings, out)
+	}
+
+	for memory, heap := range map[string]string{"128": "64", "256": "156", "2048": "1948"} {
+		limited := exec.CommandContext(t.Context(), "sh", "-c", Command)
+		limited.Dir = dir
+		limited.Env = append(cmd.Env, "RUBATO_MEMORY_MB="+memory)
+		if out, err := limited.Output(); !strings.Contains(string(out), `["--max-old-space-size=`+heap+`"]`) {
+			t.Errorf("with %s MB, the heap is not %s: %v\n%s", memory, heap, err, out)
+		}
 	}
 
 	withoutSecret := exec.CommandContext(t.Context(), "sh", "-c", Command)

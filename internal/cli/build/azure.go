@@ -1,7 +1,9 @@
 package build
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -58,7 +60,7 @@ func (b *Build) deriveRoutes(previous, f *api.Function) {
 func (b *Build) hideFunctions(f *api.Function) {
 	var routes, names []string
 	for _, function := range b.forwarded {
-		if isForVisitors(function, f.Env) {
+		if b.isForVisitors(function, f.Env) {
 			routes = append(routes, function.Routes...)
 		} else {
 			names = append(names, function.Name)
@@ -80,15 +82,15 @@ func (b *Build) hideFunctions(f *api.Function) {
 	}
 }
 
-func isForVisitors(function pack.Forwarded, env map[string]string) bool {
-	return function.Enabled && !isDisabled(function.Name, env)
+func (b *Build) isForVisitors(function pack.Forwarded, env map[string]string) bool {
+	return function.Enabled && !b.isDisabled(function.Name, env)
 }
 
 // reachable returns the functions that are not for visitors, but that f's routes accept.
 func (b *Build) reachable(f *api.Function) (names []string) {
 	for _, function := range b.forwarded {
 		isAccepted := len(f.Routes) == 0 || isReachable(function, f.Routes)
-		if f.IsPublic() && !isForVisitors(function, f.Env) && isAccepted {
+		if f.IsPublic() && !b.isForVisitors(function, f.Env) && isAccepted {
 			names = append(names, function.Name)
 		}
 	}
@@ -100,7 +102,8 @@ func (b *Build) checkKeys(f *api.Function) {
 	var names []string
 	for _, function := range b.keyed {
 		isAccepted := len(f.Routes) == 0 || len(function.Routes) == 0 || isReachable(function, f.Routes)
-		if isAccepted && !isDisabled(function.Name, f.Env) {
+		isOff := len(function.Routes) > 0 && b.isDisabled(function.Name, f.Env) // without routes, its name is a file's
+		if isAccepted && !isOff {
 			names = append(names, function.Name)
 		}
 	}
@@ -138,8 +141,59 @@ func isReachable(f pack.Forwarded, routes []string) bool {
 	})
 }
 
-// isDisabled reads the setting of Azure that turns a function off. On Linux it may have '_' in place of '.'.
-func isDisabled(name string, env map[string]string) bool {
+// hostVariable begins the variables that override host.json, in lower case. They have "__" between its keys.
+const hostVariable = "azurefunctionsjobhost__"
+
+// listVariable, followed by an index, overrides an entry of the list of functions.
+const listVariable = hostVariable + "functions__"
+
+// checkHostSettings names the variables for Azure's host that are not applied, and a timeout that is not.
+func (b *Build) checkHostSettings(f *api.Function) {
+	if b.azure == nil {
+		return
+	}
+	var keys []string
+	for _, name := range slices.Concat(slices.Sorted(maps.Keys(f.Env)), slices.Sorted(maps.Keys(f.Secrets))) {
+		lower := strings.ToLower(name)
+		isApplied := strings.HasPrefix(lower, listVariable) && f.Secrets[name] == ""
+		if key, ok := strings.CutPrefix(lower, hostVariable); ok && !isApplied {
+			keys = append(keys, strings.ReplaceAll(key, "__", "."))
+		}
+	}
+	for _, e := range pack.IgnoredHostKeys("the variables AzureFunctionsJobHost__*", keys) {
+		if e.Stops == pack.IfPublic && f.IsPublic() {
+			b.objectf("%s", e.Warning)
+		} else {
+			b.warnf("%s", e.Warning)
+		}
+	}
+	if b.azure.Timeout > 0 && b.azure.Timeout != f.Timeout && !b.patch.Has("run-timeout") {
+		b.warnf("the function's --run-timeout is %v, unlike functionTimeout in host.json. That is only the default for a "+
+			"new function, up to %v", f.Timeout, api.MaxTimeout)
+	}
+}
+
+// isUnlisted reports whether Azure's host has a list of functions, which lacks this one.
+func (b *Build) isUnlisted(name string, env map[string]string) bool {
+	listed := map[string]string{}
+	for i, entry := range cmp.Or(b.azure, &pack.AzureSettings{}).Functions {
+		listed[listVariable+strconv.Itoa(i)] = entry
+	}
+	for key, entry := range env {
+		if key = strings.ToLower(key); strings.HasPrefix(key, listVariable) {
+			listed[key] = entry
+		}
+	}
+	for _, entry := range listed {
+		if strings.EqualFold(entry, name) {
+			return false
+		}
+	}
+	return len(listed) > 0
+}
+
+// isDisabled reads the settings of Azure that turn a function off. On Linux they may have '_' in place of '.'.
+func (b *Build) isDisabled(name string, env map[string]string) bool {
 	for key, value := range env {
 		isSetting := strings.EqualFold(key, "AzureWebJobs."+name+".Disabled") ||
 			strings.EqualFold(key, "AzureWebJobs_"+name+"_Disabled")
@@ -147,5 +201,5 @@ func isDisabled(name string, env map[string]string) bool {
 			return true
 		}
 	}
-	return false
+	return b.isUnlisted(name, env)
 }

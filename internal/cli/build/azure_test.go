@@ -54,6 +54,7 @@ func TestRoutesOfAzureHandlers(t *testing.T) {
 		"MCP":                {{flags{"path": mcp, "public": "true"}, ""}},
 		"queue removed":      {public, {flags{"path": plain}, ""}},
 		"other code":         {public, {flags{"path": source(t, "def handler(e, c): pass")}, ""}},
+		"unlisted":           {{with(public.flags, flags{"path": plain, "env": listVariable + "0=hello"}), hello}},
 		"disabled": {
 			public,
 			{flags{"path": plain, "env": "AzureWebJobs.files.Disabled=true"}, hello},

@@ -38,6 +38,9 @@ type Deps struct {
 	Example func(name string) (Example, error)
 	// Omit are files that are not packed.
 	Omit []fs.FileInfo
+	// PrefersWorkerd chooses that for a new function if it can. An application's file must mean the same in each cluster,
+	// so apply does not set it.
+	PrefersWorkerd bool
 }
 
 // Example is a built-in example function.
@@ -68,10 +71,11 @@ type Build struct {
 	// keepsNames is nil unless esbuild or Wrangler has run. See namedKeepNames.
 	keepsNames   *bool
 	dependencies dependencies
-	stateful     string           // see pack.Artifact
-	forwarded    []pack.Forwarded // likewise
-	timers       []pack.Timer     // likewise
-	keyed        []pack.Forwarded // likewise
+	stateful     string              // see pack.Artifact
+	forwarded    []pack.Forwarded    // likewise
+	timers       []pack.Timer        // likewise
+	keyed        []pack.Forwarded    // likewise
+	azure        *pack.AzureSettings // likewise
 
 	// See Objection. packed and ifPublic are about the files, and objections about the version. sessions names a
 	// library.
@@ -190,6 +194,7 @@ func (b *Build) Resolve(previous *api.Function) (api.Function, error) {
 	b.storeBundling(previous, &f)
 	b.deriveRoutes(previous, &f)
 	b.checkKeys(&f)
+	b.checkHostSettings(&f)
 	b.adviseTimers(&f)
 	b.checkProject(&f)
 	return f, nil

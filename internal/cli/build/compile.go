@@ -55,7 +55,7 @@ func (b *Build) compile(ctx context.Context, previous *api.Function) error {
 	if r.Workerd {
 		r.Env = []string{wranglerEnvironment + "=" + b.patch.Variables[wranglerEnvironment]}
 	}
-	r.Arch = func() (string, error) { return b.nodesArch(ctx, previous) }
+	r.Arch = func() (string, error) { return b.nodesArch(ctx, b.patch, previous) }
 	r.Legacy = func() (bool, error) { return b.chooseBundling(ctx) }
 	if b.built, err = compile.Run(ctx, r); errors.Is(err, compile.ErrNothing) {
 		return usage("build", "--build: %v", err)
@@ -69,11 +69,11 @@ func (b *Build) compile(ctx context.Context, previous *api.Function) error {
 }
 
 // nodesArch returns the architecture that the patch names, or else that of all nodes that can run the function.
-func (b *Build) nodesArch(ctx context.Context, previous *api.Function) (string, error) {
-	if b.patch.Arch != "" {
-		return b.patch.Arch, nil
+func (b *Build) nodesArch(ctx context.Context, p *setting.Patch, previous *api.Function) (string, error) {
+	if p.Arch != "" {
+		return p.Arch, nil
 	}
-	platforms, err := b.Platforms(ctx, new(b.patch.Apply(*cmp.Or(previous, &api.Function{}))))
+	platforms, err := b.Platforms(ctx, new(p.Apply(*cmp.Or(previous, &api.Function{}))))
 	if err != nil {
 		return "", err
 	}

@@ -129,6 +129,9 @@ func (b *Build) usePackage(f *api.Function, art *pack.Artifact) {
 	b.forwarded = art.Forwarded
 	b.timers = art.Timers
 	b.keyed = art.Keyed
+	if b.azure = art.Azure; b.azure != nil {
+		f.Timeout = min(b.azure.Timeout, api.MaxTimeout)
+	}
 	b.packed = art.Objections
 	b.ifPublic = nil
 	flags := "--runtime and --handler"

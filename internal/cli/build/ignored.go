@@ -27,6 +27,11 @@ func (b *Build) checkProject(f *api.Function) {
 		if dropped := foreign.DroppedByWorker(b.patch.Path, f); dropped != "" {
 			b.objectf("%s", dropped)
 		}
+		if choice, isNeeded := foreign.UnselectedEnvironment(b.patch.Path, f); isNeeded {
+			b.objectf("the project's deploy script selects an environment. %s", choice)
+		} else if choice != "" {
+			b.warnf("%s", choice)
+		}
 		if f.Web != nil && !b.patch.Has("single-server") {
 			b.sessions = foreign.SessionLibrary(b.patch.Path)
 		}

@@ -58,7 +58,7 @@ func (b *Build) detectImage(ctx context.Context, f *api.Function) (_ []byte, err
 // with macOS or Windows says nothing about the nodes.
 func (b *Build) imageArch(ctx context.Context) string {
 	if runtime.GOOS != "linux" {
-		if arch, err := b.nodesArch(ctx, nil); err == nil {
+		if arch, err := b.nodesArch(ctx, b.patch, nil); err == nil {
 			return arch
 		}
 	}

@@ -37,6 +37,12 @@ func TestDangersStopADeployment(t *testing.T) {
 		"host.json": "{}", "package.json": `{"main": "index.js", "dependencies": {"@azure/functions": "^4"}}`,
 		"index.js": "app.get('x', {authLevel: 'admin', handler}); exports.handler = handler",
 	}
+	forwarding := texts{"open/function.json": trigger("anonymous"), "host.json": `{"customHandler": {
+		"enableProxyingHttpRequest": true, "description": {"defaultExecutablePath": "python3"}}}`}
+	host := func(project texts, http string) texts {
+		text := `{"extensions": {"http": {` + http + "}}," + project["host.json"][1:]
+		return with(project, texts{"host.json": strings.Replace(text, ",}", "}", 1)})
+	}
 	worker := texts{"worker.js": "export default { fetch() {} }", "wrangler.toml": "main = 'worker.js'\n[vars]\nA = 'b'"}
 	binding := func(list string) texts { return with(worker, texts{"wrangler.toml": "main = 'worker.js'\n" + list}) }
 	chat := texts{"package.json": `{"scripts": {"start": "node s.js"}, "dependencies": {"socket.io": "4"}}`, "s.js": ""}
@@ -62,6 +68,14 @@ func TestDangersStopADeployment(t *testing.T) {
 		"keys, turned off":    {custom, with(public, texts{"env": "AzureWebJobs.export.Disabled=1"}), ""},
 		"keys, checked":       {azure, public, ""},
 		"keys, as a handler":  {azure, with(public, texts{"handler": "index.handler"}), "authLevel of index.js"},
+		"HSTS":                {host(azure, `"hsts": {"isEnabled": true}`), public, "hsts.isEnabled"},
+		"HSTS, private":       {host(azure, `"hsts": {"isEnabled": true}`), nil, ""},
+		"HSTS, off":           {host(azure, `"hsts": {"isEnabled": false, "maxAge": "10"}`), public, ""},
+		"HSTS in a variable":  {azure, with(public, texts{"env": hostVariable + "extensions__http__hsts=1"}), "hsts"},
+		"headers, applied":    {host(azure, `"customHeaders": {"A": "b"}`), public, ""},
+		"headers, forwarded":  {host(forwarding, `"customHeaders": {"A": "b"}`), public, "customHeaders.A"},
+		"keys, unlisted":      {custom, with(public, texts{"env": listVariable + "0=OPEN"}), ""},
+		"keys, .funcignore":   {with(custom, texts{".funcignore": "export\r\n"}), public, ""},
 		"vars":                {worker, nil, "vars.A"},
 		"vars that are set":   {worker, texts{"env": "A=c"}, ""},
 		"a binding":           {binding("kv_namespaces = [{binding = 'K'}]"), nil, "kv_namespaces"},

@@ -15,7 +15,7 @@ import (
 // adviseTimers prints the schedule that each timer trigger of an Azure application needs.
 func (b *Build) adviseTimers(f *api.Function) {
 	for _, timer := range b.timers {
-		if isDisabled(timer.Name, f.Env) {
+		if timer.Name != "" && b.isDisabled(timer.Name, f.Env) {
 			continue
 		}
 		ncrontab := timer.Schedule
@@ -33,8 +33,16 @@ func (b *Build) adviseTimers(f *api.Function) {
 			expression = "CRON"
 			instruction = fmt.Sprintf(" (CRON is %s, in five fields)", cmp.Or(timer.Schedule, "its schedule"))
 		}
+		var zoneFlag string
+		if zone := cmp.Or(f.Env["WEBSITE_TIME_ZONE"], f.Env["TZ"]); zone != "" && !strings.HasPrefix(expression, "@") {
+			if _, err := cron.Parse("@daily", zone); err != nil {
+				instruction += fmt.Sprintf(" (ZONE is the IANA name of %.80q, such as Europe/Berlin)", zone)
+				zone = "ZONE"
+			}
+			zoneFlag = " --time-zone " + zone
+		}
 		b.notef(Info, "", `the timer %s runs only with a schedule%s: rubato schedule add %s "%s" --function %s `+
-			`--path "%s"`, name, instruction, schedule, expression, f.Name, foreign.ScheduledPath(name))
+			`--path "%s"%s`, name, instruction, schedule, expression, f.Name, foreign.ScheduledPath(name), zoneFlag)
 	}
 }
 

@@ -1,6 +1,12 @@
 package build
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/rubato-faas/rubato/api"
+	"github.com/rubato-faas/rubato/internal/artifact/pack"
+)
 
 func TestTimersBecomeCronExpressions(t *testing.T) {
 	for ncrontab, want := range map[string]string{
@@ -11,6 +17,22 @@ func TestTimersBecomeCronExpressions(t *testing.T) {
 	} {
 		if got := fromNCRONTAB(ncrontab); got != want {
 			t.Errorf("%q: got %q, want %q", ncrontab, got, want)
+		}
+	}
+}
+
+func TestTimersKeepTheirTimeZone(t *testing.T) {
+	for want, env := range map[string]map[string]string{
+		`cron=sweep"` + "\n":               nil,
+		"--time-zone Australia/Brisbane\n": {"WEBSITE_TIME_ZONE": "Australia/Brisbane"},
+		"--time-zone Asia/Tokyo\n":         {"TZ": "Asia/Tokyo"},
+		"--time-zone ZONE\n":               {"WEBSITE_TIME_ZONE": "E. Australia Standard Time"},
+	} {
+		var got string
+		b := &Build{timers: []pack.Timer{{Name: "sweep", Schedule: "0 0 9 * * *"}}}
+		b.Notify = func(n Note) { got += n.Text + "\n" }
+		if b.adviseTimers(&api.Function{Name: "f", Env: env}); !strings.HasSuffix(got, want) {
+			t.Errorf("with %v: %s", env, got)
 		}
 	}
 }

@@ -9,17 +9,18 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/internal/artifact/pack"
 	"github.com/rubato-faas/rubato/internal/artifact/workerd"
+	"github.com/rubato-faas/rubato/internal/cli/foreign"
 	"github.com/rubato-faas/rubato/internal/cli/install"
 	"github.com/rubato-faas/rubato/internal/setting"
 )
 
-// chooseWorkerd returns the patch with --runtime workerd if the deployed function runs on that, unless the user names a
-// runtime. A Worker that moved to Node.js without notice would lose its assets and some of its APIs.
+// chooseWorkerd returns the patch with --runtime workerd if the deployed function runs on that, or a new one can, unless
+// the user names a runtime. A Worker that moved to Node.js without notice would lose its assets and some APIs.
 func (b *Build) chooseWorkerd(ctx context.Context, p *setting.Patch, previous *api.Function) (*setting.Patch, error) {
 	isNamed := b.given.Runtime == workerd.Name
 	if !isNamed {
-		stays, err := b.staysOnWorkerd(ctx, previous)
-		if err != nil || !stays {
+		isDefault, err := b.defaultsToWorkerd(ctx, previous)
+		if err != nil || !isDefault {
 			return p, err
 		}
 	}
@@ -36,11 +37,10 @@ func (b *Build) chooseWorkerd(ctx context.Context, p *setting.Patch, previous *a
 	return p, nil
 }
 
-// wranglerEnvironment is the variable that selects one of Wrangler's environments.
-const wranglerEnvironment = "CLOUDFLARE_ENV"
+const wranglerEnvironment = foreign.EnvironmentVariable
 
-// keepWranglerEnvironment makes that choice a variable of the function. Otherwise a deployment from another shell would
-// replace the settings for production without notice.
+// keepWranglerEnvironment makes the choice of an environment a variable of the function. Otherwise a deployment from
+// another shell would replace the settings for production without notice.
 func keepWranglerEnvironment(p *setting.Patch, previous *api.Function) {
 	if _, isGiven := p.Variables[wranglerEnvironment]; isGiven {
 		return
@@ -55,7 +55,7 @@ func keepWranglerEnvironment(p *setting.Patch, previous *api.Function) {
 	}
 }
 
-func (b *Build) staysOnWorkerd(ctx context.Context, previous *api.Function) (bool, error) {
+func (b *Build) defaultsToWorkerd(ctx context.Context, previous *api.Function) (bool, error) {
 	if b.given.Has("runtime") || b.given.Path == "" {
 		return false, nil
 	}
@@ -64,7 +64,18 @@ func (b *Build) staysOnWorkerd(ctx context.Context, previous *api.Function) (boo
 	}
 	// With apply and --reset, there is no previous version although the function exists.
 	deployed, err := b.Deployed(ctx, b.name)
-	return workerd.Runs(deployed), err
+	if deployed != nil || err != nil {
+		return workerd.Runs(deployed), err
+	}
+	if !b.PrefersWorkerd || workerdConflict(b.given) != "" || !pack.SuitsWorkerd(b.given.Path) {
+		return false, nil
+	}
+	if _, err := b.nodesArch(ctx, b.given, nil); err != nil {
+		b.notef(Info, "", "it runs on Node.js instead of workerd, since %v", err)
+		return false, nil
+	}
+	b.notef(Detected, b.given.Path, "it depends on Wrangler 4, so it runs on workerd (override with --runtime nodejs)")
+	return true, nil
 }
 
 // workerdConflict says what is wrong with a patch for workerd, or returns "".
@@ -84,7 +95,7 @@ func workerdConflict(p *setting.Patch) string {
 // installWorkerd gets the layer with the runtime. It takes the place of the project's dependencies, which Wrangler has
 // bundled.
 func (b *Build) installWorkerd(ctx context.Context, previous *api.Function) error {
-	arch, err := b.nodesArch(ctx, previous)
+	arch, err := b.nodesArch(ctx, b.patch, previous)
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package build
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -84,6 +85,58 @@ func TestWranglersEnvironmentPersists(t *testing.T) {
 		keepWranglerEnvironment(p, previous)
 		if got := p.Variables[wranglerEnvironment]; got != c.want {
 			t.Errorf("with %v, and %q in the shell: got %q, want %q", c.given, c.shell, got, c.want)
+		}
+	}
+}
+
+func TestNewWorkersRunOnWorkerdIfTheyCan(t *testing.T) {
+	const worker = "main = 'a.js'"
+	for name, c := range map[string]struct {
+		version, settings, flag string
+		archs                   []string
+		exists, isApply, want   bool
+	}{
+		"a new Worker":      {"^4.1.0", worker, "", []string{"arm64"}, false, false, true},
+		"a static site":     {"latest", "[assets]", "", []string{"amd64"}, false, false, true},
+		"a chosen arch":     {"4", worker, "arch=amd64", []string{"amd64", "arm64"}, false, false, true},
+		"two architectures": {"4", worker, "", []string{"amd64", "arm64"}, false, false, false},
+		"Wrangler 3":        {"^3.114.0", worker, "", []string{"amd64"}, false, false, false},
+		"Pages":             {"4", "pages_build_output_dir = 'dist'", "", []string{"amd64"}, false, false, false},
+		"a handler":         {"4", worker, "handler=a.js", []string{"amd64"}, false, false, false},
+		"a runtime":         {"4", worker, "runtime=nodejs", []string{"amd64"}, false, false, false},
+		"a reset":           {"4", worker, "reset=true", []string{"amd64"}, true, false, false},
+		"app.yaml":          {"4", worker, "", []string{"amd64"}, false, true, false},
+	} {
+		dir := t.TempDir()
+		manifest := `{"devDependencies": {"wrangler": "` + c.version + `"}}`
+		if err := errors.Join(os.WriteFile(filepath.Join(dir, "wrangler.toml"), []byte(c.settings), 0o600),
+			os.WriteFile(filepath.Join(dir, "package.json"), []byte(manifest), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		var p setting.Patch
+		for _, flag := range append(strings.Fields(c.flag), "build=true", "path="+dir) {
+			key, value, _ := strings.Cut(flag, "=")
+			if err := p.Parse(key, value); err != nil {
+				t.Fatal(err)
+			}
+		}
+		deps := Deps{PrefersWorkerd: !c.isApply, Notify: func(Note) {}, Deployed: noneDeployed}
+		deps.Platforms = func(context.Context, *api.Function) (all api.Platforms, _ error) {
+			for _, arch := range c.archs {
+				all.Platforms = append(all.Platforms, api.Platform{Arch: arch})
+			}
+			return all, nil
+		}
+		if c.exists {
+			deps.Deployed = func(context.Context, string) (*api.Function, error) { return &api.Function{}, nil }
+		}
+		b, err := New("f", &p, deps)
+		if err != nil {
+			t.Fatal(err)
+		}
+		chosen, err := b.chooseWorkerd(t.Context(), b.given, nil)
+		if err != nil || (chosen.Runtime == workerd.Name) != c.want {
+			t.Errorf("%s: %+v, %v", name, chosen, err)
 		}
 	}
 }

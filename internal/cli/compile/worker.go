@@ -37,9 +37,48 @@ type wranglerReport struct {
 		Assets           json.RawMessage
 		// These need Cloudflare's services, but are no bindings in an upload.
 		Site, Containers any
+		Migrations       []migration
+		Exports          map[string]struct{ Type, State string }
+
+		Secrets struct{ Required []string }
 	}
 	NewestDate string
 	Workerd    install.Workerd
+}
+
+// migration changes the classes of a Worker's Durable Objects.
+type migration struct {
+	New         []string                    `json:"new_classes"`
+	NewSQLite   []string                    `json:"new_sqlite_classes"`
+	Deleted     []string                    `json:"deleted_classes"`
+	Renamed     []struct{ From, To string } `json:"renamed_classes"`
+	Transferred []struct{ To string }       `json:"transferred_classes"`
+}
+
+// durableObjects returns their classes. A Worker reaches them through ctx.exports, also without a binding.
+func (r *wranglerReport) durableObjects() []string {
+	classes := map[string]bool{}
+	for _, m := range r.Config.Migrations {
+		for _, name := range slices.Concat(m.New, m.NewSQLite) {
+			classes[name] = true
+		}
+		for _, class := range m.Transferred {
+			classes[class.To] = true
+		}
+		for _, class := range m.Renamed {
+			delete(classes, class.From)
+			classes[class.To] = true
+		}
+		for _, name := range m.Deleted {
+			delete(classes, name)
+		}
+	}
+	for name, export := range r.Config.Exports {
+		if export.Type == "durable-object" && !slices.Contains([]string{"deleted", "renamed", "transferred"}, export.State) {
+			classes[name] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(classes))
 }
 
 // workerOutput is what a build keeps beside the package, for the next one with the same sources.
@@ -51,10 +90,13 @@ type workerOutput struct {
 func (*worker) String() string { return "Wrangler" }
 
 func (k *worker) build(ctx context.Context, w *workspace, out *Result) error {
+	if pack.HasOnlyCloudflareConfig(w.project) {
+		return fmt.Errorf("%s: %s", w.Dir, pack.NoCloudflareConfig)
+	}
 	if !pack.HasWranglerFile(w.project) {
 		return fmt.Errorf("%s has no wrangler.jsonc or wrangler.toml, which workerd needs", w.Dir)
 	}
-	dir, err := w.once("worker", func(dir string) error {
+	dir, err := w.once(fmt.Sprint("worker ", workerd.Revision), func(dir string) error {
 		if err := w.prepareNode(ctx, out); err != nil {
 			return err
 		}
@@ -146,8 +188,11 @@ func (r *wranglerReport) project() (*workerd.Project, error) {
 		return nil, errors.New("the setting site needs Workers KV, which is not supported: use assets instead")
 	case len(containers) > 0:
 		return nil, errors.New("the setting containers is not supported: deploy the image as a function of its own")
+	case len(r.durableObjects()) > 0:
+		return nil, fmt.Errorf("these Durable Objects are not supported: %s. Keep their state in a database, and "+
+			"remove them from migrations or exports", strings.Join(r.durableObjects(), ", "))
 	}
-	p := &workerd.Project{Main: c.Main, NewestDate: r.NewestDate}
+	p := &workerd.Project{Main: c.Main, NewestDate: r.NewestDate, Secrets: c.Secrets.Required}
 	if len(c.Assets) == 0 {
 		return p, nil
 	}

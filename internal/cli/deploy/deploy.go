@@ -50,7 +50,7 @@ func (d *Deployer) Function(ctx context.Context, name string, p *setting.Patch) 
 	}
 	b, err := build.New(name, p, build.Deps{
 		Stdin: d.Stdin, Progress: d.Stderr, Platforms: d.platforms, Deployed: d.deployed, Example: d.Example,
-		Notify: func(n build.Note) { fmt.Fprintln(d.Stderr, n) },
+		Notify: func(n build.Note) { fmt.Fprintln(d.Stderr, n) }, PrefersWorkerd: true,
 	})
 	if err != nil {
 		return f, err

@@ -1,10 +1,12 @@
 package foreign
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -16,17 +18,6 @@ import (
 // ScheduledPath is where a schedule reaches a Worker's scheduled handler. The runtime for fetch handlers has it too.
 func ScheduledPath(cron string) string {
 	return "/cdn-cgi/handler/scheduled?cron=" + url.QueryEscape(cron)
-}
-
-// readWrangler returns the name of a project's file, which is empty if it has none, and its settings.
-func readWrangler(dir string) (name string, _ *pack.Wrangler, _ error) {
-	for _, name := range pack.WranglerFiles {
-		if text := read(dir, name); len(text) > 0 {
-			w, err := pack.ParseWrangler(name, text)
-			return name, w, err
-		}
-	}
-	return "", nil, nil
 }
 
 // unsetVariables returns the keys of those of Wrangler's variables that a version lacks.
@@ -46,7 +37,7 @@ func isFetchHandler(f *api.Function) bool {
 // DroppedByWorker says which variables and bindings a Worker on Node.js would lack, and is empty without any. Code that
 // finds no REQUIRE_LOGIN, or no rate limiter, may well go on without.
 func DroppedByWorker(dir string, f *api.Function) string {
-	name, w, err := readWrangler(dir)
+	name, w, err := pack.ReadWrangler(dir)
 	switch {
 	case name == "" || !isFetchHandler(f):
 		return ""
@@ -60,7 +51,10 @@ func DroppedByWorker(dir string, f *api.Function) string {
 }
 
 func ignoredByWorker(dir string, f *api.Function) string {
-	name, w, err := readWrangler(dir)
+	name, w, err := pack.ReadWrangler(dir)
+	if pack.HasOnlyCloudflareConfig(dir) {
+		return "its settings are ignored: " + pack.NoCloudflareConfig
+	}
 	if name == "" || DroppedByWorker(dir, f) != "" {
 		return ""
 	}
@@ -91,4 +85,25 @@ func ignoredByWorker(dir string, f *api.Function) string {
 		advice = append(advice, "With --build --runtime workerd, its variables, assets and build settings apply")
 	}
 	return warning(name, append(importable, others...), strings.Join(advice, ". "))
+}
+
+// EnvironmentVariable selects one of Wrangler's environments.
+const EnvironmentVariable = "CLOUDFLARE_ENV"
+
+// selectsRE matches a script that selects an environment.
+var selectsRE = regexp.MustCompile(`(?:\bwrangler\s(?:[^&|;]*\s)?(?:--env[ =]|-e )|\bCLOUDFLARE_ENV=)["']?[\w$]`)
+
+// UnselectedEnvironment names the environments of a Worker on workerd that has its top-level settings without having
+// asked for them. It is empty without any. isNeeded means that the project's own deploy script selects one.
+func UnselectedEnvironment(dir string, f *api.Function) (message string, isNeeded bool) {
+	var p struct{ Scripts map[string]string }
+	_ = json.Unmarshal(read(dir, "package.json"), &p) // the build reports a malformed one
+	name, w, _ := pack.ReadWrangler(dir)              // likewise
+	_, isSelected := f.Env[EnvironmentVariable]
+	if w == nil || len(w.Env) == 0 || !workerd.Runs(f) || isSelected || selectsRE.MatchString(p.Scripts["build"]) {
+		return "", false
+	}
+	message = fmt.Sprintf("%s has the environments %.200q: select one with --env %s=NAME, or its top-level settings "+
+		"with --env %[3]s=", name, slices.Sorted(maps.Keys(w.Env)), EnvironmentVariable)
+	return message, selectsRE.MatchString(p.Scripts["deploy"])
 }

@@ -27,8 +27,10 @@ func (a *application) fromWrangler(name string, content []byte) error {
 	f := &entry{name: validName(cmp.Or(w.Name, filepath.Base(a.dir)), "function")}
 	f.set("path", ".")
 	f.set("build", true)
-	if isStatic { // any other Worker may be deployed already, and must stay on Node.js
+	onWorkerd := isStatic || pack.SuitsWorkerd(a.dir)
+	if onWorkerd {
 		f.set("runtime", workerd.Name)
+		w.Vars = nil // a copy would override their later changes
 	}
 	env := map[string]string{}
 	for _, variable := range keys(w.Vars) {
@@ -59,7 +61,7 @@ func (a *application) fromWrangler(name string, content []byte) error {
 		switch {
 		case !pack.AppliedOnWorkerd(key):
 			a.note(needed, key, "Rubato has no such setting or service")
-		case !isStatic:
+		case !onWorkerd:
 			a.note(needed, key, "it applies only with runtime: workerd (deploy --build --runtime workerd)")
 		}
 	}

@@ -58,6 +58,7 @@ func (b *box) environment() ([]string, error) {
 		revision := b.fn.Name + "-" + strconv.FormatUint(b.fn.Version, 10)
 		return append(env, "PORT="+strconv.Itoa(b.port), "_HANDLER="+cmp.Or(b.fn.Handler, lookup(image, "_HANDLER")),
 			"K_SERVICE="+b.fn.Name, "K_CONFIGURATION="+b.fn.Name, "K_REVISION="+revision,
+			"RUBATO_MEMORY_MB="+strconv.Itoa(b.fn.MemoryMB),
 			"RUBATO_INPUTS="+b.sandboxPath(b.inputs.Dir())), nil // killLeftovers finds processes by it
 	}
 	if calls := b.fn.CallsPerSandbox(); calls > 1 {

@@ -197,12 +197,45 @@ func TestSynchronousNodeHandler(t *testing.T) {
 	s := started(t, newRuntime(t, nil), fn, file)
 	for code, want := range map[string]string{
 		"({ a: 1 })": `{"a":1}`, "0": "0", "undefined": "null", "1n": "null", "context.self = context": "null",
-		"setTimeout(() => {})": "null", "rest[0](); 1": "null",
-		"setTimeout(rest[0], 1, null, 2); 1": "2", "setTimeout(context.succeed, 1, 2); 1": "2",
+		"setTimeout(() => {})": "null", "setTimeout(rest[0], 1, null, 2)": "2", "setTimeout(context.succeed, 1, 2)": "2",
+		"console.fatal('x'); 1": "1",
 	} {
 		if got := <-evaluate(t.Context(), s, "1", code); got != want {
 			t.Errorf("%s: %s, want %s", code, got, want)
 		}
+	}
+	if got := <-evaluate(t.Context(), s, "1", "setInterval(() => {}, 1000); [1]"); got != "[1]" {
+		t.Errorf("beside an open timer: %s", got)
+	}
+}
+
+func TestCallbackOutranksTheReturnValue(t *testing.T) {
+	t.Parallel()
+	fn, file := source(t, "nodejs", "index.handler", map[string]string{
+		"index.js": "exports.handler = (code, context, callback) => eval(code);",
+	})
+	s := started(t, newRuntime(t, nil), fn, file)
+	for code, want := range map[string]string{"callback(); 1": "null", "setTimeout(callback, 1, null, 2); 1": "2"} {
+		if got := <-evaluate(t.Context(), s, "1", code); got != want {
+			t.Errorf("%s: %s, want %s", code, got, want)
+		}
+	}
+}
+
+func TestContextHasTheTrace(t *testing.T) {
+	t.Parallel()
+	for interpreter, of := range map[string]map[string]string{
+		"python3": {"app.py": "def handler(event, context):\n    return ' '.join(context.w3c().values())\n"},
+		"nodejs":  {"app.js": "exports.handler = async (event, context) => Object.values(context.w3c()).join(' ');"},
+	} {
+		t.Run(interpreter, func(t *testing.T) {
+			fn, file := source(t, interpreter, "app.handler", of)
+			call := &sandbox.Call{ID: "1", Trace: "parent", Context: `{"w3c":{"baggage":"a=b","tracestate":1,"x":"y"}}`}
+			res, err := started(t, newRuntime(t, nil), fn, file).Invoke(t.Context(), call)
+			if err != nil || string(res.Payload) != `"parent a=b"` {
+				t.Errorf("the handler gets %s, %v", res.Payload, err)
+			}
+		})
 	}
 }
 

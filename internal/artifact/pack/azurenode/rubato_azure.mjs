@@ -13,13 +13,19 @@ import { Route } from "./rubato_azure_route.mjs";
 const SUPPORTED_BINDINGS = ["http", "httptrigger", "timertrigger"];
 
 /**
- * Reads the setting of Azure that turns a function off. On Linux it may have '_' in place of '.'.
+ * Reads the settings of Azure that turn a function off. On Linux they may have '_' in place of '.'.
  * @param {string} name
  */
 function isDisabled(name) {
-  const settings = [`AzureWebJobs.${name}.Disabled`, `AzureWebJobs_${name}_Disabled`].map((s) => s.toLowerCase());
+  const listed = [...settings.listed ?? []];
+  for (const [key, value = ""] of Object.entries(process.env)) {
+    const index = /^AzureFunctionsJobHost__functions__(\d{1,4})$/i.exec(key)?.[1];
+    if (index) listed[Number(index)] = value;
+  }
+  if (listed.length > 0 && !listed.some((entry) => entry.toLowerCase() === name.toLowerCase())) return true;
+  const switches = [`AzureWebJobs.${name}.Disabled`, `AzureWebJobs_${name}_Disabled`].map((s) => s.toLowerCase());
   return Object.entries(process.env).some(([key, value = ""]) =>
-    settings.includes(key.toLowerCase()) && /^(1|true)$/i.test(value));
+    switches.includes(key.toLowerCase()) && /^(1|true)$/i.test(value));
 }
 
 /**
@@ -52,7 +58,7 @@ function isAuthorized(f, request, url) {
   });
 }
 
-/** @type {{files: string[], prefix: string}} */
+/** @type {{files: string[], prefix: string, listed?: string[], headers?: Record<string, string>}} */
 const settings = JSON.parse(fs.readFileSync("rubato_azure.json", "utf8"));
 const app = await load(settings.files);
 
@@ -69,7 +75,7 @@ for (const f of app.functions.filter(({ name }) => !isDisabled(name))) {
   } else if (f.trigger.type.toLowerCase() === "timertrigger") {
     timers.set(f.name, f);
   } else {
-    endpoints.push({ f, route: new Route(`${settings.prefix}/${f.trigger.route ?? f.name}`, f.trigger.methods) });
+    endpoints.push({ f, route: new Route(`${settings.prefix}/${f.trigger.route || f.name}`, f.trigger.methods) });
   }
 }
 if (unsupported.length > 0) {
@@ -89,27 +95,36 @@ process.once("SIGTERM", () => {
   runtime?.waitUntil(terminated);
 });
 
+/** @param {Request} request */
+function serve(request) {
+  const url = new URL(request.url);
+  for (const { f, route } of endpoints) {
+    const params = route.match(request.method, url.pathname);
+    if (!params) continue;
+    if (!isAuthorized(f, request, url)) {
+      const variables = keyVariables(f);
+      const hasKey = variables.some((variable) => process.env[variable]);
+      if (!hasKey) console.error(`${f.name} rejects all requests until the secret ${variables[0]} has its key`);
+      return new Response(null, { status: 401 });
+    }
+    return app.streamURL ? serveStreamed(f, request, params, app.streamURL) : serveBuffered(f, request, params);
+  }
+  return new Response(null, { status: 404 });
+}
+
 export default {
   /**
    * @param {Request} request
    * @param {unknown} _env
    * @param {typeof runtime} context
    */
-  fetch(request, _env, context) {
+  async fetch(request, _env, context) {
     runtime = context;
-    const url = new URL(request.url);
-    for (const { f, route } of endpoints) {
-      const params = route.match(request.method, url.pathname);
-      if (!params) continue;
-      if (!isAuthorized(f, request, url)) {
-        const variables = keyVariables(f);
-        const hasKey = variables.some((variable) => process.env[variable]);
-        if (!hasKey) console.error(`${f.name} rejects all requests until the secret ${variables[0]} has its key`);
-        return new Response(null, { status: 401 });
-      }
-      return app.streamURL ? serveStreamed(f, request, params, app.streamURL) : serveBuffered(f, request, params);
+    const response = await serve(request);
+    for (const [name, value] of Object.entries(settings.headers ?? {})) {
+      if (!response.headers.has(name)) response.headers.set(name, value);
     }
-    return new Response(null, { status: 404 });
+    return response;
   },
 
   /**

@@ -2,7 +2,7 @@
 // The package @azure/functions reaches Azure's worker through a module named @azure/functions-core, which the worker
 // provides. This file provides it instead. The application registers its functions and hooks there, and the package
 // registers its programming model, which converts a trigger's data into arguments and a result into outputs.
-import { randomUUID } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import Module from "node:module";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
@@ -58,6 +58,16 @@ function log(level, category, message, invocationContext) {
   if (entry.level !== "trace" && entry.level !== "debug" && entry.level !== "none") console.log(entry.message);
 }
 
+/**
+ * Azure gives each invocation a trace, and begins one that is not sampled if the caller has none.
+ * @param {Headers} [headers]
+ */
+function traceContextOf(headers) {
+  const hex = (/** @type {number} */ bytes) => randomBytes(bytes).toString("hex");
+  const traceParent = headers?.get("traceparent") ?? `00-${hex(16)}-${hex(8)}-00`;
+  return { traceParent, traceState: headers?.get("tracestate") ?? "", attributes: {} };
+}
+
 export class AzureFunction {
   /**
    * @param {Metadata} metadata
@@ -76,10 +86,11 @@ export class AzureFunction {
 
   /**
    * Runs the function with its hooks, and returns its outputs. It throws what the function throws.
-   * @param {{id?: string, data: object, triggerMetadata?: object, fallback?: object}} call
+   * @param {{id?: string, data: object, triggerMetadata?: object, fallback?: object, headers?: Headers}} call
    */
-  invoke({ id = randomUUID(), data, triggerMetadata = {}, fallback }) {
-    const outputs = this.run(id, { inputData: [{ name: this.triggerName, data }], triggerMetadata }, fallback);
+  invoke({ id = randomUUID(), data, triggerMetadata = {}, fallback, headers }) {
+    const inputData = [{ name: this.triggerName, data }];
+    const outputs = this.run(id, { inputData, triggerMetadata, traceContext: traceContextOf(headers) }, fallback);
     /** @type {Promise<unknown>} */
     const settled = outputs.catch(() => {}).then(() => running.delete(settled));
     running.add(settled);

@@ -1,6 +1,9 @@
 // @ts-check
 // Passes an HTTP request to an Azure function, and its output back, in the two ways that @azure/functions knows.
 import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { request as httpRequest } from "node:http";
+import { Readable, pipeline } from "node:stream";
 
 /**
  * @typedef {import("./rubato_azure_core.mjs").AzureFunction} AzureFunction
@@ -69,13 +72,51 @@ export async function serveBuffered(f, request, params) {
   const { method, url } = request;
   const body = bytes.length > 0 ? { bytes } : undefined;
   const http = { method, url, params, body, headers: Object.fromEntries(request.headers) };
-  const { returnValue, outputData } = await f.invoke({ data: { http } });
+  const { returnValue, outputData } = await f.invoke({ data: { http }, headers: request.headers });
   const output = returnValue?.http ?? outputData?.[0]?.data?.http;
   if (!output) return new Response(null, { status: 204 });
   const headers = new Headers(output.headers);
   for (const cookie of output.cookies) headers.append("set-cookie", formatCookie(cookie));
   const content = output.body?.bytes;
   return new Response(content?.length ? content : null, { status: Number(output.statusCode), headers });
+}
+
+/**
+ * Sends a request to the package's server. fetch would decode the function's compressed body, and time out after 300 s.
+ * @param {Request} request
+ * @param {string} server
+ * @param {string} id
+ * @param {AbortSignal} signal
+ */
+async function relay(request, server, id, signal) {
+  const url = new URL(request.url);
+  const scheme = url.protocol.slice(0, -1);
+  const sent = httpRequest(server, {
+    method: request.method,
+    path: url.pathname + url.search,
+    headers: { "x-ms-invocation-id": id, "x-forwarded-host": url.host, "x-forwarded-proto": scheme },
+    signal,
+  });
+  sent.on("error", () => {}); // after the response has begun, its body reports the error
+  if (request.body) {
+    sent.setHeader("transfer-encoding", "chunked"); // otherwise the body of a DELETE would have no framing
+    sent.flushHeaders();
+    pipeline(/** @type {AsyncIterable<Uint8Array>} */ (/** @type {unknown} */ (request.body)), sent, () => {});
+  } else {
+    sent.end();
+  }
+  const [received] = /** @type {[import("node:http").IncomingMessage]} */ (await once(sent, "response"));
+  const headers = new Headers();
+  for (const [name, values = []] of Object.entries(received.headersDistinct)) {
+    for (const value of values) headers.append(name, value);
+  }
+  const status = received.statusCode ?? 500;
+  if ([204, 205, 304].includes(status)) {
+    received.resume();
+    return new Response(null, { status, headers });
+  }
+  const body = Readable.toWeb(received, { strategy: { highWaterMark: 1 } });
+  return new Response(/** @type {ReadableStream} */ (/** @type {unknown} */ (body)), { status, headers });
 }
 
 /**
@@ -88,23 +129,15 @@ export async function serveBuffered(f, request, params) {
  */
 export async function serveStreamed(f, request, params, server) {
   const id = randomUUID();
-  const url = new URL(request.url);
   const aborter = new AbortController();
   request.signal.addEventListener("abort", () => aborter.abort());
-  const init = {
-    method: request.method,
-    headers: { "x-ms-invocation-id": id, "x-forwarded-host": url.host, "x-forwarded-proto": url.protocol.slice(0, -1) },
-    body: request.body,
-    duplex: "half",
-    redirect: /** @type {const} */ ("manual"),
-    signal: aborter.signal,
-  };
-  const response = fetch(new URL(server).origin + url.pathname + url.search, init);
+  const response = relay(request, server, id, aborter.signal);
 
   /** @type {Record<string, object>} */
   const triggerMetadata = Object.fromEntries(Object.entries(params).map(([name, string]) => [name, { string }]));
-  triggerMetadata.Headers = { json: JSON.stringify(Object.fromEntries(request.headers)) };
-  const finished = f.invoke({ id, data: { http: {} }, triggerMetadata, fallback: { status: 204 } });
+  const { headers } = request;
+  triggerMetadata.Headers = { json: JSON.stringify(Object.fromEntries(headers)) };
+  const finished = f.invoke({ id, data: { http: {} }, triggerMetadata, fallback: { status: 204 }, headers });
   // The package's server never completes the response of a function that has failed.
   finished.catch(() => aborter.abort());
   try {

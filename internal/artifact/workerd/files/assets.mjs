@@ -10,6 +10,7 @@
  * @property {string[]} assetsFirst patterns of the exceptions
  * @property {boolean} hasRoutes run_worker_first is a list
  * @property {boolean} navigationPrefersAssets
+ * @property {string[]} encodings those that the Worker can decode
  * @property {{pattern: string, to: string, status: number}[]} redirects
  * @property {{pattern: string, set?: string[][], unset?: string[]}[]} headers
  *

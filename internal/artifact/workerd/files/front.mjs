@@ -1,6 +1,6 @@
 // @ts-check
 // This Worker gets all requests, and does what Cloudflare's network does in front of the user's Worker: it serves
-// static assets, and sends cron triggers.
+// static assets, negotiates compression, and sends cron triggers.
 import { Assets } from "./assets.mjs";
 
 /**
@@ -45,6 +45,38 @@ async function tick(request, worker) {
 }
 
 /**
+ * Reports whether an Accept-Encoding allows an encoding.
+ * @param {string | null} header
+ * @param {string} encoding
+ */
+function accepts(header, encoding) {
+  const entries = (header ?? "").toLowerCase().split(",").map((entry) => entry.split(";").map((part) => part.trim()));
+  const entry = entries.find(([name]) => name === encoding) ?? entries.find(([name]) => name === "*");
+  return entry !== undefined && !/^q=0(\.0*)?$/.test(entry[1] ?? "");
+}
+
+/**
+ * A Worker that forwards a request must get a response that workerd can decode, and a visitor one that it can read.
+ * @param {Request} request
+ * @param {Env} env
+ * @param {Worker} worker
+ */
+async function callWorker(request, env, worker) {
+  const accepted = request.headers.get("accept-encoding");
+  const headers = new Headers(request.headers);
+  headers.set("accept-encoding", env.SITE.encodings.filter((name) => accepts(accepted, name)).join(", ") || "identity");
+  // Gateways pass this header on only from a trusted proxy.
+  const country = request.headers.get("cf-ipcountry") ?? undefined;
+  const response = await worker.fetch(request, { headers, cf: { country } });
+  const encoding = response.headers.get("content-encoding") ?? "";
+  if (!["br", "gzip"].includes(encoding) || accepts(accepted, encoding)) return response;
+  const decoded = new Response(response.body, response); // workerd encodes a body by its label
+  decoded.headers.delete("content-encoding");
+  decoded.headers.delete("content-length");
+  return decoded;
+}
+
+/**
  * @param {Request} request
  * @param {Env} env
  */
@@ -52,9 +84,7 @@ function route(request, env) {
   if (!env.WORKER) return assetsOf(env).fetch(request);
   if (isTick(request)) return tick(request, env.WORKER);
   if (assetsOf(env).claims(request)) return assetsOf(env).fetch(request);
-  // Gateways pass this header on only from a trusted proxy.
-  const country = request.headers.get("cf-ipcountry") ?? undefined;
-  return env.WORKER.fetch(request, { cf: { country } });
+  return callWorker(request, env, env.WORKER);
 }
 
 export default {

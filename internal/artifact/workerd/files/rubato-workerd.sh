@@ -20,6 +20,10 @@ $1 == "#required" && !($2 in ENVIRON) {
 	print "rubato: secrets.required lists " $2 ", which is not set: deploy with --secret " $2 | "cat >&2"
 	exit 1
 }
+# V8 collects garbage as if it had the whole machine. The runtime needs about 100 MB beside the heap.
+$1 == "#heap" && (memory = ENVIRON["RUBATO_MEMORY_MB"] + 0) > 0 {
+	printf "v8Flags = [\"--max-old-space-size=%d\"],\n", (memory > 200 ? memory - 100 : memory / 2)
+}
 $1 == "#environment" {
 	for (name in ENVIRON) {
 		if (name ~ /^[A-Za-z_][A-Za-z0-9_]*$/ && !(name in bound)) {

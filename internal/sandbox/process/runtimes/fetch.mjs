@@ -46,12 +46,14 @@ const fromEvent = (request) => new Promise((resolve, reject) => {
 
 // The fetch of Node.js decompresses a body, but keeps the headers that describe the compressed one. A handler that
 // passes such a response on would send a body that nobody can read.
-const DECODED = /^(\s*(gzip|x-gzip|deflate|br)\s*(,|$))+$/i;
+const [undiciMajor, undiciMinor] = (process.versions.undici ?? "0").split(".").map(Number);
+const decodesZstd = undiciMajor > 7 || (undiciMajor === 7 && undiciMinor >= 11);
+const DECODED = new RegExp(`^(\\s*(gzip|x-gzip|deflate|br${decodesZstd ? "|zstd" : ""})\\s*(,|$))+$`, "i");
 const nodeFetch = globalThis.fetch;
 globalThis.fetch = async (input, init) => {
   const request = new Request(input, init);
   if (withWholeBody.has(request)) request.headers.delete("content-length"); // it may be that of the unedited body
-  if (request.headers.get("accept-encoding")?.includes("zstd")) { // only some versions decompress it
+  if (!decodesZstd && /zstd|\*/i.test(request.headers.get("accept-encoding") ?? "")) {
     request.headers.set("accept-encoding", "gzip, deflate, br");
   }
   const response = await nodeFetch(request, { dispatcher: init?.dispatcher });

@@ -95,7 +95,8 @@ class RequestState {
     if (this.built) return withHeaders(this.built, this.headers);
     const { method, url, headers, signal } = this;
     const body = this.used ? new Uint8Array(1) : this.source.stream?.();
-    const init = /** @type {RequestInit} */ ({ method, headers, signal, body, duplex: "half" });
+    // A handler that forwards the request must pass a redirect and its cookies on to the visitor.
+    const init = /** @type {RequestInit} */ ({ method, headers, signal, body, duplex: "half", redirect: "manual" });
     this.built = new NativeRequest(url, init);
     if (this.used) void nativeText.call(this.built); // so that its body counts as used
     return this.built;

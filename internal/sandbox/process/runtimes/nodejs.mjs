@@ -134,7 +134,7 @@ async function load(name) {
 
 function newContext(fields) {
   const deadline = Number(fields["lambda-runtime-deadline-ms"]);
-  const client = fields["lambda-runtime-client-context"];
+  const { w3c, ...client } = JSON.parse(fields["lambda-runtime-client-context"] || "{}");
   return {
     awsRequestId: callId,
     invokedFunctionArn: fields["lambda-runtime-invoked-function-arn"],
@@ -144,9 +144,14 @@ function newContext(fields) {
     logGroupName: env.AWS_LAMBDA_LOG_GROUP_NAME,
     logStreamName: env.AWS_LAMBDA_LOG_STREAM_NAME,
     identity: undefined,
-    clientContext: client ? JSON.parse(client) : undefined,
+    clientContext: client,
     callbackWaitsForEmptyEventLoop: true,
     getRemainingTimeInMillis: () => Math.max(deadline - Date.now(), 0),
+    w3c() {
+      const all = { traceparent: client.custom?.traceparent, ...w3c };
+      const names = ["traceparent", "tracestate", "baggage"].filter((name) => typeof all[name] === "string");
+      return Object.fromEntries(names.map((name) => [name, all[name]]));
+    },
   };
 }
 
@@ -165,6 +170,15 @@ function syncResult(returned) {
   }
 }
 
+/**
+ * Reports whether a returned value is meant as a result, unlike a timer or a request that an arrow function returns.
+ * @param {unknown} value
+ */
+function isPlain(value) {
+  if (typeof value !== "object") return ["string", "number", "boolean"].includes(typeof value);
+  return value === null || Array.isArray(value) || [Object.prototype, null].includes(Object.getPrototypeOf(value));
+}
+
 // call runs a handler of any kind: one that returns a promise, calls back, or returns its result.
 function call(handler, event, context) {
   return new Promise((resolve, reject) => {
@@ -179,7 +193,10 @@ function call(handler, event, context) {
     let result;
     whenIdle = () => resolve(syncResult(result));
     result = handler(event, context, callback);
-    if (typeof result?.then !== "function") return;
+    if (typeof result?.then !== "function") {
+      if (handler.length < 3 && isPlain(result)) resolve(syncResult(result)); // it takes no callback
+      return;
+    }
     whenIdle = () => reject(neverSettles());
     result.then(resolve, reject);
   });
@@ -370,7 +387,7 @@ function describe(thrown, kind) {
 
 // Lines of console have the time and the call, as they do on AWS.
 for (const [name, level] of Object.entries({
-  log: "INFO", info: "INFO", warn: "WARN", error: "ERROR", debug: "DEBUG", trace: "TRACE",
+  log: "INFO", info: "INFO", warn: "WARN", error: "ERROR", debug: "DEBUG", trace: "TRACE", fatal: "FATAL",
 })) {
   const stream = name === "log" || name === "info" || name === "debug" ? process.stdout : process.stderr;
   console[name] = (...args) => {

@@ -71,6 +71,15 @@ class Context:
         self.client_context = types.SimpleNamespace(
             custom=doc.get("custom"), env=doc.get("env"), client=client and types.SimpleNamespace(**client))
         self._deadline_ms = int(fields["Lambda-Runtime-Deadline-Ms"])
+        self._doc = doc
+
+    def w3c(self) -> "dict[str, str]":
+        """Returns the trace context of the call."""
+        found = {"traceparent": self._doc.get("custom", {}).get("traceparent")}
+        if isinstance(self._doc.get("w3c"), dict):
+            found.update(self._doc["w3c"])
+        names = "traceparent", "tracestate", "baggage"
+        return {name: value for name, value in found.items() if name in names and isinstance(value, str)}
 
     @staticmethod
     def lasting() -> "dict[str, object]":

@@ -20,6 +20,7 @@ import (
 
 	"github.com/rubato-faas/rubato/internal/base/freeport"
 	"github.com/rubato-faas/rubato/internal/sandbox/process/runtimes"
+	"github.com/rubato-faas/rubato/internal/testkit/encodingtest"
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/polltest"
 )
@@ -357,6 +358,30 @@ func TestWorkersPassOnCompressedResponses(t *testing.T) {
 	c.send("GET /gzip", "") // what the handler has compressed itself stays so
 	if r := c.head(http.MethodGet); r.Header.Get("Content-Encoding") != "gzip" {
 		t.Error(r.Header)
+	}
+}
+
+func TestWorkersRelayEachEncodingReadably(t *testing.T) {
+	t.Parallel()
+	c := start(t, "nodejs", "worker.mjs").dial(t)
+	for _, preferred := range encodingtest.Encodings {
+		origin := encodingtest.Origin(t, preferred)
+		for _, accepted := range encodingtest.Visitors {
+			c.send("GET /relay?"+origin, "", "Accept-Encoding: "+accepted)
+			if got := encodingtest.Read(t, c.head(http.MethodGet), accepted); got != encodingtest.Page {
+				t.Errorf("origin with %s, visitor with %q: %.80q", preferred, accepted, got)
+			}
+		}
+	}
+}
+
+func TestWorkersPassOnRedirectsOfForwardedRequests(t *testing.T) {
+	t.Parallel()
+	s := start(t, "nodejs", "worker.mjs")
+	c := s.dial(t)
+	c.send("GET /relay?http://"+s.address+"/login", "")
+	if r := c.head(http.MethodGet); r.StatusCode != http.StatusFound || r.Header.Get("Set-Cookie") != "session=1" {
+		t.Errorf("%d %v", r.StatusCode, r.Header)
 	}
 }
 

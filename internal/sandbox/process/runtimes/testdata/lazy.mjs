@@ -61,7 +61,7 @@ const common = {
 /** @type {Record<string, (r: any) => unknown>} */
 const ofRequests = {
   ...common,
-  fields: (r) => [r instanceof Request, r.method, r.url, r.redirect, r.signal.aborted, r.headers.get("host")],
+  fields: (r) => [r instanceof Request, r.method, r.url, r.mode, r.signal.aborted, r.headers.get("host")],
   copy: async (r) => [await new Request(r, { method: "PUT" }).text(), r.bodyUsed],
   init: (r) => new Request("http://other/", r).text(),
   subclass: (r) => new (class extends Request {})(r).text(),

@@ -49,6 +49,10 @@ export default {
         };
         return new Response(new ReadableStream({ pull }), { headers: { "content-length": "4" } });
       }
+      case "/login":
+        return new Response(null, { status: 302, headers: { location: "/", "set-cookie": "session=1" } });
+      case "/relay":
+        return fetch(new Request(url.search.slice(1), request));
       case "/proxy": {
         const response = await fetch(`http://127.0.0.1:${env.PORT}/gzip`, request);
         return url.search ? new Response(response.clone().body, response) : response;
