@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -38,9 +40,13 @@ of their group. Each line is a JSON value, and becomes a payload. A file can hav
 			if i.Payload, err = input.File(cmd.InOrStdin(), a[1], api.MaxMapBytes); err != nil {
 				return fmt.Errorf("read lines: %w", err)
 			}
+			i.IdempotencyKey = cmp.Or(i.IdempotencyKey, rand.Text())
 			status, err := c.Map(ctx, i, then)
-			if err != nil {
+			if e, ok := errors.AsType[*client.Error](err); ok && (e.NotStarted || e.Code == api.CodeExists) {
 				return err
+			}
+			if err != nil {
+				return fmt.Errorf("%w (to continue, repeat the command with --idempotency-key %s)", err, i.IdempotencyKey)
 			}
 			if !wait { // only the ID, for id=$(rubato map ...)
 				return showText(cmd, g.output, status, console.OneLine(status.ID)+"\n")

@@ -96,8 +96,9 @@ func (a letterAction) each(
 			call, err := a.do(ctx, c.DeadLettersAt(zone), id)
 			mu.Lock()
 			defer mu.Unlock()
+			canNeverRun := errors.Is(err, api.ErrTooLarge) || errors.Is(err, api.ErrPrecondition)
 			switch {
-			case function != "" && errors.Is(err, api.ErrTooLarge): // it would stop each attempt at the same place
+			case function != "" && canNeverRun: // it would stop each attempt at the same place
 				fmt.Fprintf(stderr, "warning: dead letter %s stays: %v\n", id, err)
 			case err != nil:
 				return fmt.Errorf("dead letter %s, after %d of %d were done: %w", id, done, len(ids), err)
@@ -114,10 +115,11 @@ func (a letterAction) each(
 	return slices.DeleteFunc(outcomes, func(o letterOutcome) bool { return o.ID == "" }), err
 }
 
-// letterBatch has letters that can be handled at once. function is "" if it is unknown.
+// letterBatch has letters that can be handled at once. function is "" if it is unknown, and zone unless their
+// groups need one.
 type letterBatch struct {
-	function string
-	ids      []string
+	function, zone string
+	ids            []string
 }
 
 // inBatches puts final calls after all other letters, inner groups first, so that each finds its members queued.
@@ -128,13 +130,19 @@ func inBatches(letters []client.DeadLetter) (batches []letterBatch) {
 		}
 		return -slices.Index(l.Groups, l.After)
 	}
+	zone := func(l client.DeadLetter) string {
+		if len(l.Groups) == 0 {
+			return ""
+		}
+		return l.Zone
+	}
 	compare := func(a, b client.DeadLetter) int {
 		return cmp.Or(cmp.Compare(stage(a), stage(b)), cmp.Compare(a.Function, b.Function))
 	}
 	slices.SortStableFunc(letters, compare)
 	for i, l := range letters {
-		if i == 0 || compare(letters[i-1], l) != 0 {
-			batches = append(batches, letterBatch{function: l.Function})
+		if i == 0 || compare(letters[i-1], l) != 0 || zone(letters[i-1]) != zone(l) {
+			batches = append(batches, letterBatch{function: l.Function, zone: zone(l)})
 		}
 		last := &batches[len(batches)-1]
 		last.ids = append(last.ids, l.ID)
@@ -170,7 +178,7 @@ func forLetters(g *globals, cmd *cobra.Command, action letterAction) *cobra.Comm
 		}
 		done := []letterOutcome{}
 		for _, batch := range batches {
-			outcomes, err := action.each(ctx, cmd.ErrOrStderr(), c, zone, batch.function, batch.ids)
+			outcomes, err := action.each(ctx, cmd.ErrOrStderr(), c, cmp.Or(batch.zone, zone), batch.function, batch.ids)
 			if err != nil {
 				return err
 			}

@@ -126,6 +126,7 @@ paths:
           content: {application/json: {schema: {$ref: '#/components/schemas/GroupStatus'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such function.}
+        '409': {$ref: '#/components/responses/Error', description: The key is that of an old or canceled batch.}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/groups/{id}:

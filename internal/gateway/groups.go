@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json/jsontext"
 	"errors"
@@ -27,7 +28,8 @@ import (
 const mapWrites = 16
 
 // joinGroup makes a nested asynchronous call a member of its parent's group, if there is one. A retried parent repeats
-// its calls, so one with an idempotency key gets an ID that follows from the key, and is queued once.
+// its calls, so one with an idempotency key gets an ID that follows from the key and the request, and is queued
+// once. Another request with that key is queued too, and fails as usual.
 func (s *Calls) joinGroup(ctx context.Context, inv *api.Invocation) (known bool, err error) {
 	c, nested := ctx.Value(nestedKey{}).(*nestedCaller)
 	if !nested || c.group == nil {
@@ -36,7 +38,16 @@ func (s *Calls) joinGroup(ctx context.Context, inv *api.Invocation) (known bool,
 	if inv.Group = c.group; inv.IdemKey == "" {
 		return false, nil
 	}
-	id := callid.Derive(c.group.Innermost(), inv.Function+":"+inv.Qualifier+" "+inv.IdemKey)
+	digest := cmp.Or(inv.Same, api.SHA256(inv.Payload))
+	if inv.Same == "" && inv.PayRef != "" {
+		info, err := s.objects.store.Stat(ctx, inv.PayRef)
+		if err != nil {
+			return false, err
+		}
+		digest = info.Digest
+	}
+	id := callid.Derive(c.group.Innermost(), fmt.Sprintf("%s:%s %q %s %v", inv.Function, inv.Qualifier, inv.IdemKey,
+		digest, inv.Inputs))
 	inv.ID = callid.Mark(id, c.Parent.Function)
 	return s.isKnown(ctx, inv)
 }
@@ -66,7 +77,14 @@ func (s *Calls) serveMap(w http.ResponseWriter, r *http.Request, c Caller) error
 	if err := b.parse(r.Context(), body); err != nil {
 		return notStarted{err}
 	}
-	if err := b.submit(r.Context()); err != nil { // not wrapped: some lines have started, so it must not be notStarted
+	isComplete, err := b.findEarlier(r.Context())
+	if err != nil {
+		return err
+	}
+	if !isComplete {
+		err = b.submit(r.Context())
+	}
+	if err != nil { // not wrapped: some lines have started, so it must not be notStarted
 		return api.CodeOf(err).Err(fmt.Sprintf("%v (a part of group %s may be queued, but not its final call: retry with "+
 			"the same idempotency key, or cancel it)", err, b.member.ID))
 	}
@@ -143,11 +161,32 @@ func (b *batch) newCall(ctx context.Context, name string) (*api.Invocation, erro
 	return inv, b.admitAsync(ctx, inv)
 }
 
-// submit stores the final call after all members, so that an interrupted request joins nothing.
-func (b *batch) submit(ctx context.Context) (err error) {
-	if b.isRetry, err = b.isKnown(ctx, b.line(0)); err != nil {
-		return err
+func (b *batch) markKey(name string) string {
+	return objectstore.MarkPrefix(b.caller.Tenant, b.zone, b.member.ID) + name
+}
+
+// findEarlier sets isRetry, and reports whether an earlier request has queued all calls. Once their results expire, the
+// key is rejected: the calls would run again, in a group that has the marks of the first run.
+func (b *batch) findEarlier(ctx context.Context) (isComplete bool, err error) {
+	hasMark := func(name string) bool {
+		_, statErr := b.objects.store.Stat(ctx, b.markKey(name))
+		if !errors.Is(statErr, api.ErrNotFound) {
+			err = cmp.Or(err, statErr)
+		}
+		return statErr == nil
 	}
+	b.isRetry, err = b.isKnown(ctx, b.line(0))
+	isComplete = hasMark(deadletter.MarkBatch)
+	isOver := hasMark(deadletter.MarkCanceled) || isComplete && !b.isRetry
+	if isOver && err == nil {
+		err = fmt.Errorf("%w: this idempotency key and these lines were submitted before, as group %s: use a new key "+
+			"to run them again", api.ErrExists, b.member.ID)
+	}
+	return isComplete, err
+}
+
+// submit stores the final call after all members, so that an interrupted request joins nothing.
+func (b *batch) submit(ctx context.Context) error {
 	writes, failed := errgroup.WithContext(ctx)
 	writes.SetLimit(mapWrites)
 	if f := b.finder.Published(b.member.FunctionID()); f.Controls.MaxRunning != nil { // it promises their order
@@ -172,8 +211,7 @@ func (b *batch) submit(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	key := objectstore.MarkPrefix(b.caller.Tenant, b.zone, b.member.ID) + deadletter.MarkBatch
-	_, err = b.objects.store.Put(ctx, key, bytes.NewReader(nil))
+	_, err := b.objects.store.Put(ctx, b.markKey(deadletter.MarkBatch), bytes.NewReader(nil))
 	return err
 }
 

@@ -114,7 +114,7 @@ func (c *call) checkGroup(a *wire.Response) *wire.Response {
 	isShared := a.ID != c.attempt.ID // it is the result of another call with the same idempotency key
 	failure := &wire.Response{ID: c.attempt.ID, Timing: a.Timing}
 	switch {
-	case isShared && (nests && a.Group == "" || isMember && (nests || c.fn.Async.OnSuccess != "")):
+	case nests && isShared && (isMember || a.Group == ""):
 		failure.Code = api.CodeExists // a retry would have a new key, and run
 		failure.Message = "a call outside its group has run with its idempotency key, so the group cannot wait for the " +
 			"calls that follow: resend it to run it again"

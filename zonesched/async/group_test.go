@@ -82,7 +82,7 @@ func TestResultThatTheGroupCannotFollowIsAFailure(t *testing.T) {
 		"roots share a key":           {root, true, "", wire.Response{ID: "b", Group: "b"}, ""},
 		"a synchronous call had it":   {root, true, "", wire.Response{ID: "b"}, "idempotency key"},
 		"a leaf shares a key":         {member, false, "", wire.Response{ID: "b"}, ""},
-		"and has a destination":       {member, false, "next", wire.Response{ID: "b"}, "idempotency key"},
+		"and has a destination":       {member, false, "next", wire.Response{ID: "b"}, ""},
 		"a member with nested shares": {member, true, "", wire.Response{ID: "b", Group: "h"}, "idempotency key"},
 	} {
 		b := newBed(t, 8)

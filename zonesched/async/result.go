@@ -134,6 +134,9 @@ func (q *Queue) store(now time.Time, c *call, a *wire.Response) {
 	if c.attempt != nil {
 		a.Timing.BacklogMs = c.attempt.BacklogMs
 	}
+	if g := c.msg.Call.Group; g == nil || g.Root == "" { // only the record of a root names a group
+		a.Group = ""
+	}
 	c.fn.stalledSince = time.Time{}
 	c.state, c.save, c.failures = saving, &Action{Kind: ActSave, Response: a}, 0
 	if delay, ok := q.facts(now, c).Retry(a); ok {

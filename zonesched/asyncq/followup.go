@@ -93,19 +93,22 @@ func (c *completed) followUp(ctx context.Context) error {
 		plan.Reason += fmt.Sprintf(", but its result could not be passed to %s: %v", target, err)
 		return nil
 	}
-	// Calls with one idempotency key get one result, with one ID and one group, so only one call follows them.
+	// Calls with one idempotency key get one result with one ID, so only one destination follows them in each group,
+	// and only the root that has run queues a final call.
+	resultID := cmp.Or(a.ID, c.inv.ID)
 	if plan.Destination != "" {
-		next := &api.Invocation{ID: callid.Derive(cmp.Or(a.ID, c.inv.ID), "next"), Group: c.inv.Group.Beside()}
+		next := &api.Invocation{Group: c.inv.Group.Beside()}
+		next.ID = callid.Derive(resultID, "next"+next.Group.Innermost())
 		if err := pass(plan.Destination, next); err != nil {
 			return err
 		}
 	}
-	if g := c.inv.Group; plan.Then != "" && plan.Code == api.CodeOK {
+	if g := c.inv.Group; plan.Then != "" && plan.Code == api.CodeOK && a.Group == g.Root {
 		if err := c.q.Letters.Unmark(ctx, c.inv); err != nil { // before the final call can see it
 			return err
 		}
-		next := &api.Invocation{ID: callid.Final(a.Group)}
-		next.Group = &api.Group{Path: g.Path, After: a.Group, SinceMs: g.SinceMs}
+		next := &api.Invocation{ID: callid.Final(g.Root)}
+		next.Group = &api.Group{Path: g.Path, After: g.Root, SinceMs: g.SinceMs}
 		if err := pass(plan.Then, next); err != nil {
 			return err
 		}

@@ -75,6 +75,11 @@ func (q *Queue) Group(
 	if err != nil && !errors.Is(err, api.ErrNotFound) {
 		return s, err
 	}
+	if rootPending {
+		if rootPending, err = q.isRoot(ctx, tenant, id); err != nil {
+			return s, err
+		}
+	}
 	isRoot := root != nil && root.Group != ""
 	if isRoot { // roots with one idempotency key share a group
 		id = root.Group
@@ -105,4 +110,17 @@ func (q *Queue) Group(
 			api.ErrNotFound, id, q.cfg.Zone)
 	}
 	return s, err
+}
+
+// isRoot reports whether a call that was just found in the stream begins a group. If it has left since, it may.
+func (q *Queue) isRoot(ctx context.Context, tenant, id string) (bool, error) {
+	raw, err := q.fetch(ctx, 0, q.byID(tenant, id))
+	if err != nil {
+		return false, unavailable("look up", id, err)
+	}
+	if raw == nil {
+		return true, nil
+	}
+	m, err := q.decode(raw)
+	return err == nil && m.Call.Group != nil && m.Call.Group.Root == id, err
 }

@@ -161,7 +161,7 @@ func TestCanceledGroupStaysCanceled(t *testing.T) {
 	if letters := b.lead(pipeline).drained(); len(letters) != 1 {
 		t.Errorf("dead letters %+v", letters)
 	}
-	if _, err := b.q.Letters.Resend(b.ctx, b, "t", "p1", false); !errors.Is(err, api.ErrInvalid) {
+	if _, err := b.q.Letters.Resend(b.ctx, b, "t", "p1", false); !errors.Is(err, api.ErrPrecondition) {
 		t.Errorf("resending: %v", err)
 	}
 }
@@ -189,5 +189,36 @@ func TestTheDiskDecidesWhetherAGroupHasEnded(t *testing.T) {
 	_, err = b.q.Group(b.ctx, "u", "g", func(string) (int, error) { return 0, nil })
 	if !errors.Is(err, api.ErrNotFound) {
 		t.Errorf("another tenant gets %v", err)
+	}
+}
+
+func TestOnlyRootsNameAGroup(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, nil)
+	b.submit("page", "member", in("g"))
+	l := b.lead(pipeline, func(s *async.Settings) { s.MakesCalls = true })
+	for _, state := range []string{"pending", "done"} {
+		if s, err := b.q.Group(b.ctx, "t", "member", func(string) (int, error) { return 0, nil }); err == nil {
+			t.Errorf("a member that is %s has the group %+v", state, s)
+		}
+		if state == "pending" {
+			l.run("page", wire.Response{})
+			l.drained()
+		}
+	}
+}
+
+func TestEachGroupAwaitsItsOwnDestinationOfASharedResult(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, nil)
+	for id, g := range map[string]*api.Group{"outsider": nil, "member": in("g")} {
+		b.submit("page", id, g)
+		_, err := b.q.createRecord(b.ctx, "t", id, &wire.Response{ID: "member"})
+		b.must(err)
+	}
+	l := b.lead(policies{"page": {OnSuccess: "join"}, "join": {}})
+	ids := map[string]bool{l.run("join", boom).ID: true, l.run("join", boom).ID: true}
+	if l.drained(); len(ids) != 2 || b.status("g").Failed != 1 {
+		t.Errorf("destinations %v, status %+v", ids, b.status("g"))
 	}
 }

@@ -130,7 +130,7 @@ func (s *Store) checkResend(ctx context.Context, tenant string, l *Letter) error
 		}
 		if canceled {
 			return fmt.Errorf("%w: group %s was canceled, so none of its calls runs again (show --payload prints "+
-				"the payload of dead letter %s)", api.ErrInvalid, group, l.ID)
+				"the payload of dead letter %s)", api.ErrPrecondition, group, l.ID)
 		}
 	}
 	return nil
