@@ -11,6 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api"
 	"github.com/rubato-faas/rubato/api/wire"
 	"github.com/rubato-faas/rubato/internal/nodeagent"
+	"github.com/rubato-faas/rubato/internal/sandbox"
 )
 
 // chunkList is a response body. An empty chunk is a pause.
@@ -69,6 +70,29 @@ func TestClosedStreamsAreBounded(t *testing.T) {
 		}
 		if closed.find("0") != nil || closed.find("1") == nil {
 			t.Error("want only the oldest stream forgotten")
+		}
+	})
+}
+
+// hungUp is a server that has closed its connection before the head of a response.
+type hungUp struct {
+	sandbox.Exchange
+}
+
+func (hungUp) Next(time.Duration) ([]byte, error) { return nil, io.EOF }
+func (hungUp) Head() *api.HTTPResponse            { return nil }
+func (hungUp) Close() error                       { return nil }
+
+func TestServerThatHangsUpDuringAnUploadFailsTheCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn, _ := gatewayInbox(t)
+		all := &streams{conn: conn}
+		ctx, cancel := context.WithCancelCause(t.Context())
+		run := &wire.Run{Call: api.Invocation{ID: "i", HTTP: &api.HTTPRequest{}}}
+		s := all.open(run, &nodeagent.Event{}, hungUp{}, cancel)
+		all.onPull(&wire.Pull{ID: "i"}, "lost")
+		if ev := s.serve(ctx, false, nil); ev.Code != api.CodeFunction {
+			t.Errorf("the stream ends with %+v", ev)
 		}
 	})
 }

@@ -21,7 +21,7 @@ func TestGroupIsConfirmedOnlyIfEveryQueuedCallHasJoined(t *testing.T) {
 		"it is synchronous":        {"h", "", http.StatusOK, false, "", "g"},
 		"the gateway has no group": {"g", "", http.StatusAccepted, true, "g", ""},
 	} {
-		sandbox := (&nested{}).newCaller(1, &wire.Run{Fn: api.Function{Calls: []string{"page"}}})
+		sandbox := (&nested{cfg: &Config{}}).newCaller(1, &wire.Run{Fn: api.Function{Calls: []string{"page"}}})
 		a := &api.Invocation{ID: "a", Group: &api.Group{Path: []string{"g"}}}
 		sandbox.begin(a)
 		sandbox.begin(&api.Invocation{ID: "b", Group: &api.Group{Path: []string{c.neighbor}}})

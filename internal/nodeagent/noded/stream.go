@@ -202,7 +202,7 @@ func (s *stream) sendResponse(ctx context.Context) error {
 			s.lastByte.Store(int64(s.age()))
 		}
 		switch {
-		case errors.Is(err, io.EOF):
+		case errors.Is(err, io.EOF) && (x == nil || s.hasHead): // before its head, the server has hung up
 			if s.last = chunk; x != nil {
 				chunk.Trailer = x.Trailer()
 			}
