@@ -40,7 +40,7 @@ type azureHost struct {
 		HTTP struct {
 			RoutePrefix   *string
 			CustomHeaders map[string]any
-			HSTS          struct{ IsEnabled bool }
+			HSTS          struct{ IsEnabled any }
 		}
 	}
 }
@@ -191,6 +191,7 @@ func (a *Artifact) azureFunctions(names map[string]*zip.File, host *azureHost) (
 	isIgnored := funcIgnored(names)
 	for _, file := range azureFunctionFiles(names) {
 		if isIgnored(NameOf(file)) {
+			a.warn("%s is in .funcignore, so its function does not run", NameOf(file))
 			continue
 		}
 		f, err := a.azureFunction(file, host.prefix(), false)

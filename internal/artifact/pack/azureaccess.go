@@ -38,6 +38,10 @@ func (a *Artifact) findKeyed(names map[string]*zip.File) {
 	var host azureHost
 	text, _ = source(names["host.json"])
 	if UnmarshalJSONC(text, &host) != nil && decodeJSON(text, &host) != nil {
+		if len(azureFunctionFiles(names)) > 0 {
+			a.Expects = append(a.Expects, Expectation{Stops: IfPublic,
+				Warning: "host.json cannot be read, so it is unknown which functions need a key: correct it"})
+		}
 		return
 	}
 	if host.CustomHandler != nil || a.Handler == AzureNodeHandler {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -91,7 +92,7 @@ func (a *Artifact) readHostSettings(text []byte, host *azureHost) {
 	_ = UnmarshalJSONC(text, &document) // host is from the same text
 	a.Azure = &AzureSettings{Functions: host.Functions, Timeout: parseTimeSpan(host.FunctionTimeout)}
 	hasAdapter := a.Handler == azureHandler || a.Handler == AzureNodeHandler
-	hasHSTS := host.Extensions.HTTP.HSTS.IsEnabled
+	hasHSTS := strings.EqualFold(fmt.Sprint(host.Extensions.HTTP.HSTS.IsEnabled), "true")
 	ignored := slices.DeleteFunc(leafKeys("", document), func(key string) bool {
 		switch {
 		case isAmong(key, customHeadersKey):
@@ -133,4 +134,25 @@ func funcIgnored(names map[string]*zip.File) func(name string) bool {
 		ignored.AddPatterns(bom.Decode(text), "")
 	}
 	return func(name string) bool { return ignored.MatchPath(name, false) }
+}
+
+// ignoredEntries returns those of an application's files that .funcignore turns off, by their own names or by
+// those of their TypeScript sources. Patterns for all sources, or for the whole output, only say where Azure builds.
+func ignoredEntries(names map[string]*zip.File, files []string) (off []string) {
+	isIgnored := funcIgnored(names)
+	var bySource []string
+	for _, file := range files {
+		output, rest, isNested := strings.Cut(file, "/")
+		if isOutputIgnored := isNested && output != "src" && isIgnored(output+"/-"); isIgnored(file) && !isOutputIgnored {
+			off = append(off, file)
+		}
+		source := strings.TrimSuffix(rest, path.Ext(rest)) + ".ts"
+		if isNested && output != "src" && (isIgnored(source) || isIgnored("src/"+strings.TrimPrefix(source, "src/"))) {
+			bySource = append(bySource, file)
+		}
+	}
+	if isIgnored("src/-.ts") || isIgnored("src/functions/-.ts") {
+		return off
+	}
+	return append(off, bySource...)
 }

@@ -137,12 +137,22 @@ func (a *Artifact) azureNode(names map[string]*zip.File) error {
 		return fmt.Errorf("%w: host.json: %w", ErrUnclear, err)
 	}
 	var files []string
-	isIgnored := funcIgnored(names)
+	var modules []string
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if languageOf(name) != Node || strings.Contains("/"+name, "/node_modules/") || isIgnored(name) {
+		if languageOf(name) == Node && !strings.Contains("/"+name, "/node_modules/") {
+			modules = append(modules, name)
+		}
+	}
+	off := ignoredEntries(names, modules)
+	for _, name := range modules {
+		isEntry := main.MatchString(name)
+		if slices.Contains(off, name) {
+			if isEntry {
+				a.warn("%s is not loaded, since .funcignore lists it", name)
+			}
 			continue
 		}
-		if main.MatchString(name) {
+		if isEntry {
 			files = append(files, name)
 		}
 		a.findTimers(names[name])

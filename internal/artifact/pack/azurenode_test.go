@@ -20,6 +20,10 @@ func TestAzureNodeModelIsDetectedLast(t *testing.T) {
 		"local.settings.json": "{}", "src/index.js": "", "src/other.js": "",
 		"src/jobs/a/b.js": "app.timer('sweep', {\n schedule: '0 0 * * * *' }); app.timer(name, { schedule, handler })",
 	}
+	compiled := func(funcignore string) files {
+		return files{".funcignore": funcignore, "dist/src/a.js": "", "dist/src/b.js": "",
+			"package.json": `{"main": "dist/src/*.js", "dependencies": {"@azure/functions": "4"}}`}
+	}
 	const detected = `rubato_azure.mjs {"files":["src/index.js","src/jobs/a/b.js"],"prefix":""} ` +
 		"[{sweep 0 0 * * * *} { }]"
 	for name, c := range map[string]struct {
@@ -33,9 +37,11 @@ func TestAzureNodeModelIsDetectedLast(t *testing.T) {
 		"model v3":         {files{"package.json": manifest("^3.5.0", "func start")}, "with @azure/functions 4"},
 		"order": {files{"package.json": strings.Replace(app["package.json"], "{index.js,", "{*.js,{other,index}.js,", 1),
 			"src/a.js": ""}, `["src/other.js","src/index.js","src/a.js","src/jobs/a/b.js"]`},
-		".funcignore": {files{".funcignore": "\ufeffjobs\r\nnode_modules"}, `["src/index.js"],"prefix":""} []`},
-		"not built":   {files{".rubatoignore": "src"}, "no JavaScript file matches ./src/{index.js,"},
-		"Python":      {files{"package.json": "{}", "function_app.py": ""}, "model for Python is not supported"},
+		".funcignore":    {files{".funcignore": "\ufeffjobs\r\nnode_modules"}, `["src/index.js"],"prefix":""} []`},
+		"ignored output": {compiled("dist\n*.ts"), `["dist/src/a.js","dist/src/b.js"]`},
+		"ignored source": {compiled("dist\nsrc/a.ts"), `["dist/src/b.js"]`},
+		"not built":      {files{".rubatoignore": "src"}, "no JavaScript file matches ./src/{index.js,"},
+		"Python":         {files{"package.json": "{}", "function_app.py": ""}, "model for Python is not supported"},
 	} {
 		dir := t.TempDir()
 		for file, text := range with(app, c.changes) {

@@ -156,7 +156,7 @@ func (b *Build) checkHostSettings(f *api.Function) {
 	for _, name := range slices.Concat(slices.Sorted(maps.Keys(f.Env)), slices.Sorted(maps.Keys(f.Secrets))) {
 		lower := strings.ToLower(name)
 		isApplied := strings.HasPrefix(lower, listVariable) && f.Secrets[name] == ""
-		if key, ok := strings.CutPrefix(lower, hostVariable); ok && !isApplied {
+		if key, ok := strings.CutPrefix(lower, hostVariable); ok && !isApplied && !strings.EqualFold(f.Env[name], "false") {
 			keys = append(keys, strings.ReplaceAll(key, "__", "."))
 		}
 	}
@@ -167,9 +167,13 @@ func (b *Build) checkHostSettings(f *api.Function) {
 			b.warnf("%s", e.Warning)
 		}
 	}
-	if b.azure.Timeout > 0 && b.azure.Timeout != f.Timeout && !b.patch.Has("run-timeout") {
-		b.warnf("the function's --run-timeout is %v, unlike functionTimeout in host.json. That is only the default for a "+
-			"new function, up to %v", f.Timeout, api.MaxTimeout)
+	switch wanted := b.azure.Timeout; {
+	case wanted == 0 || wanted == f.Timeout || b.patch.Has("run-timeout"):
+	case wanted > f.Timeout && f.Timeout == api.MaxTimeout:
+		b.warnf("functionTimeout in host.json is above the limit, so calls get %v", f.Timeout)
+	default:
+		b.notef(Info, "", "the function keeps its --run-timeout of %v: functionTimeout in host.json is only the default "+
+			"for a new one", f.Timeout)
 	}
 }
 

@@ -69,6 +69,7 @@ func TestDangersStopADeployment(t *testing.T) {
 		"keys, checked":       {azure, public, ""},
 		"keys, as a handler":  {azure, with(public, texts{"handler": "index.handler"}), "authLevel of index.js"},
 		"HSTS":                {host(azure, `"hsts": {"isEnabled": true}`), public, "hsts.isEnabled"},
+		"HSTS as text":        {host(azure, `"hsts": {"isEnabled": "True"}`), public, "hsts.isEnabled"},
 		"HSTS, private":       {host(azure, `"hsts": {"isEnabled": true}`), nil, ""},
 		"HSTS, off":           {host(azure, `"hsts": {"isEnabled": false, "maxAge": "10"}`), public, ""},
 		"HSTS in a variable":  {azure, with(public, texts{"env": hostVariable + "extensions__http__hsts=1"}), "hsts"},

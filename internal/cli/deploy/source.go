@@ -38,6 +38,8 @@ type Location struct {
 	// Omit are the application's own files. If they were packed, each change of a schedule would change the code of a
 	// function with "path: .".
 	Omit []fs.FileInfo
+	// PrefersWorkerd is that of build.Deps. It is for functions that no file describes.
+	PrefersWorkerd bool
 }
 
 // Locate resolves the value of a key, if that names a file. "-" is a file, too: several functions cannot share standard
@@ -180,7 +182,7 @@ func (d *Deployer) build(
 ) (err error) {
 	p.Build, err = build.New(fn.Name, patch, build.Deps{
 		Progress: d.Stderr, Platforms: d.platforms, Deployed: d.deployed, Example: d.Example, Omit: at.Omit,
-		Notify: func(n build.Note) { p.Notes = append(p.Notes, n) },
+		Notify: func(n build.Note) { p.Notes = append(p.Notes, n) }, PrefersWorkerd: at.PrefersWorkerd,
 	})
 	if err != nil {
 		return err

@@ -93,7 +93,7 @@ func (l *loop) load(ctx context.Context) (*manifest.File, error) {
 	settings := append(slices.Clone(l.Settings), manifest.Setting{Key: manifest.Path, Values: []string{l.Path}})
 	fn := &manifest.Function{Name: l.Name, Settings: settings}
 	file := &manifest.File{Functions: []*manifest.Function{fn}}
-	l.packChanged(ctx, deploy.Location{Dir: "."}, file, fn)
+	l.packChanged(ctx, deploy.Location{Dir: ".", PrefersWorkerd: true}, file, fn)
 	file.Check()
 	return file, nil
 }

@@ -104,6 +104,6 @@ func UnselectedEnvironment(dir string, f *api.Function) (message string, isNeede
 		return "", false
 	}
 	message = fmt.Sprintf("%s has the environments %.200q: select one with --env %s=NAME, or its top-level settings "+
-		"with --env %[3]s=", name, slices.Sorted(maps.Keys(w.Env)), EnvironmentVariable)
+		"with --env %[3]s= (app.yaml: the same under env)", name, slices.Sorted(maps.Keys(w.Env)), EnvironmentVariable)
 	return message, selectsRE.MatchString(p.Scripts["deploy"])
 }

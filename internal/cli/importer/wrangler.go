@@ -61,6 +61,9 @@ func (a *application) fromWrangler(name string, content []byte) error {
 		switch {
 		case !pack.AppliedOnWorkerd(key):
 			a.note(needed, key, "Rubato has no such setting or service")
+		case onWorkerd && key == "env":
+			a.note(needed, key, "the function gets the top-level settings: to select an environment, add "+
+				foreign.EnvironmentVariable+" to its env")
 		case !onWorkerd:
 			a.note(needed, key, "it applies only with runtime: workerd (deploy --build --runtime workerd)")
 		}

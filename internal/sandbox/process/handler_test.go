@@ -197,27 +197,24 @@ func TestSynchronousNodeHandler(t *testing.T) {
 	s := started(t, newRuntime(t, nil), fn, file)
 	for code, want := range map[string]string{
 		"({ a: 1 })": `{"a":1}`, "0": "0", "undefined": "null", "1n": "null", "context.self = context": "null",
-		"setTimeout(() => {})": "null", "setTimeout(rest[0], 1, null, 2)": "2", "setTimeout(context.succeed, 1, 2)": "2",
-		"console.fatal('x'); 1": "1",
+		"setTimeout(() => {})": "null", "rest[0](); 1": "null", "console.fatal('x'); 1": "1",
+		"setTimeout(rest[0], 1, null, 2); 1": "2", "setTimeout(context.succeed, 1, 2); 1": "2",
 	} {
 		if got := <-evaluate(t.Context(), s, "1", code); got != want {
 			t.Errorf("%s: %s, want %s", code, got, want)
 		}
 	}
-	if got := <-evaluate(t.Context(), s, "1", "setInterval(() => {}, 1000); [1]"); got != "[1]" {
-		t.Errorf("beside an open timer: %s", got)
-	}
 }
 
-func TestCallbackOutranksTheReturnValue(t *testing.T) {
+func TestHandlerWithoutACallbackRespondsBesideAnOpenTimer(t *testing.T) {
 	t.Parallel()
 	fn, file := source(t, "nodejs", "index.handler", map[string]string{
-		"index.js": "exports.handler = (code, context, callback) => eval(code);",
+		"index.js": "exports.handler = (code, context) => eval(code);",
 	})
 	s := started(t, newRuntime(t, nil), fn, file)
-	for code, want := range map[string]string{"callback(); 1": "null", "setTimeout(callback, 1, null, 2); 1": "2"} {
-		if got := <-evaluate(t.Context(), s, "1", code); got != want {
-			t.Errorf("%s: %s, want %s", code, got, want)
+	for _, c := range [][2]string{{"setTimeout(context.succeed, 1, 2)", "2"}, {"setInterval(() => {}, 1000); [1]", "[1]"}} {
+		if got := <-evaluate(t.Context(), s, "1", c[0]); got != c[1] {
+			t.Errorf("%s: %s, want %s", c[0], got, c[1])
 		}
 	}
 }

@@ -114,6 +114,11 @@ export class Assets {
         response.headers.append(name, substitute(value, found));
       }
     }
+    if (response.status === 404) { // the next deployment may add the file
+      response.headers.set("cache-control", "no-store");
+      response.headers.delete("cdn-cache-control");
+      response.headers.delete("cloudflare-cdn-cache-control");
+    }
     return response;
   }
 

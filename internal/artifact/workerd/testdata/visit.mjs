@@ -18,7 +18,8 @@ for (const text of requests) {
   const request = new Request(url, { method, headers: fields.map((field) => field.split(":")) });
   const response = await front.fetch(request, env);
   const { headers } = response;
-  const custom = headers.has("x-a") && !headers.has("cache-control") ? `x-a=${headers.get("x-a")}` : "";
+  const isUncached = (headers.get("cache-control") ?? "no-store") === "no-store";
+  const custom = headers.has("x-a") && isUncached ? `x-a=${headers.get("x-a")}` : "";
   const parts = [response.status, headers.get("location"), (await response.text()).trim(), custom];
   console.log(parts.filter(Boolean).join(" "));
 }

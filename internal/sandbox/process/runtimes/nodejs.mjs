@@ -179,6 +179,16 @@ function isPlain(value) {
   return value === null || Array.isArray(value) || [Object.prototype, null].includes(Object.getPrototypeOf(value));
 }
 
+/**
+ * A function's length counts neither default nor rest parameters, so a wrapper has none.
+ * @param {Function} handler
+ */
+function mayTakeCallback(handler) {
+  const source = String(handler);
+  const parameters = /^[\w\s$]*\(([^)]*)/.exec(source)?.[1] ?? "";
+  return handler.length >= 3 || /=|\.\.\./.test(parameters) || /\barguments\b|\[native code\]/.test(source);
+}
+
 // call runs a handler of any kind: one that returns a promise, calls back, or returns its result.
 function call(handler, event, context) {
   return new Promise((resolve, reject) => {
@@ -194,7 +204,7 @@ function call(handler, event, context) {
     whenIdle = () => resolve(syncResult(result));
     result = handler(event, context, callback);
     if (typeof result?.then !== "function") {
-      if (handler.length < 3 && isPlain(result)) resolve(syncResult(result)); // it takes no callback
+      if (isPlain(result) && !mayTakeCallback(handler)) resolve(syncResult(result));
       return;
     }
     whenIdle = () => reject(neverSettles());
