@@ -90,7 +90,7 @@ func (a *Account) validate(v *Validator) {
 	}
 }
 
-// Role is what a credential may do. Each role includes those before it.
+// Role is what a credential may do. Each role up to RoleOperator includes those before it.
 type Role string
 
 // The roles.
@@ -103,12 +103,14 @@ const (
 	RoleDeploy Role = "deploy"
 	// RoleOperator also runs the cluster and its tenants.
 	RoleOperator Role = "operator"
+	// RoleMonitor only reads the cluster's state and metrics. It needs version 11 of the log.
+	RoleMonitor Role = "monitor"
 )
 
 // Validate rejects an unknown role.
 func (r Role) Validate() error {
-	if r != RoleCall && r != RoleRead && r != RoleDeploy && r != RoleOperator {
-		return fmt.Errorf("%w: role %q: want call, read, deploy or operator", ErrInvalid, clip(string(r)))
+	if r != RoleCall && r != RoleRead && r != RoleDeploy && r != RoleOperator && r != RoleMonitor {
+		return fmt.Errorf("%w: role %q: want call, read, deploy, operator or monitor", ErrInvalid, clip(string(r)))
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ last two work at the hub and in regions, but not at edge sites.`,
 			s.Name, s.Tenant, s.LifetimeMs = a[0], g.namedTenant(cmd), lifetime.Milliseconds()
 			switch {
 			case s.Tenant == "" || s.Role == "":
-				return usage("want --tenant, and --role with call, read, deploy or operator")
+				return usage("want --tenant, and --role with call, read, deploy, operator or monitor")
 			case cmd.Flags().Changed("expires") && lifetime < time.Second:
 				return usage("--expires %v: want 1s or more; without the flag, the token never expires", lifetime)
 			}
@@ -76,10 +76,10 @@ last two work at the hub and in regions, but not at edge sites.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar((*string)(&s.Role), "role", "", "call, read, deploy or operator")
+	f.StringVar((*string)(&s.Role), "role", "", "call, read, deploy, operator or monitor")
 	f.DurationVar(&lifetime, "expires", 0, "time until the token expires, such as 12h or 90d (default: never)")
 	f.BoolVar(&s.AWS, "aws", false, "also issue an access key and a secret key for AWS clients")
-	complete(cmd, "role", "call", "read", "deploy", "operator")
+	complete(cmd, "role", "call", "read", "deploy", "operator", "monitor")
 	return cmd
 }
 

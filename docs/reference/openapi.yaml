@@ -714,6 +714,7 @@ paths:
                   operator: {type: boolean}
                   call_only: {type: boolean}
                   read_only: {type: boolean, description: The role is `read`.}
+                  monitor: {type: boolean, description: The role is `monitor`.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         default: {$ref: '#/components/responses/Error'}
 
@@ -2836,7 +2837,9 @@ components:
     operatorToken:
       type: http
       scheme: bearer
-      description: 'An operator''s token. With `auth: off`, every caller is an operator.'
+      description: >-
+        An operator's token. The role `monitor` can read metrics, nodes, zones, machines and health checks too.
+        With `auth: off`, every caller is an operator.
 
   parameters:
     Minutes:
@@ -3879,7 +3882,7 @@ components:
     Role:
       description: Each role includes those before it.
       type: string
-      enum: [call, read, deploy, operator]
+      enum: [call, read, deploy, operator, monitor]
     TokenSettings:
       description: A new token.
       type: object

@@ -142,11 +142,8 @@ func (a *Admission) serve(w http.ResponseWriter, r *http.Request, p Protocol, h 
 	if tenant := actingAs(r); err == nil && tenant != "" {
 		who, err = a.auth.actAs(who, tenant)
 	}
-	if err == nil && !p.Calls {
-		err = who.checkRole(r)
-	}
-	if err == nil && p.operatorOnly && !who.Operator {
-		err = fmt.Errorf("%w: only operators can use %s %s", ErrForbidden, r.Method, r.URL.Path)
+	if err == nil {
+		err = who.authorize(r, &p)
 	}
 	if err != nil {
 		if who.Tenant != "" && errors.Is(err, api.ErrNotFound) { // a function URL

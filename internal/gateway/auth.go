@@ -28,6 +28,7 @@ type Identity struct {
 	Operator bool   `json:"operator"`
 	CallOnly bool   `json:"call_only"`
 	ReadOnly bool   `json:"read_only,omitempty"`
+	Monitor  bool   `json:"monitor,omitempty"`
 	// Credential names what has authenticated the caller, for the audit log. It is no secret.
 	Credential string `json:"-"`
 	// Acting is set for an operator who acts as the tenant.

@@ -167,6 +167,34 @@ func TestRoles(t *testing.T) {
 	}
 }
 
+func TestMonitorOnlyReadsTheClustersState(t *testing.T) {
+	t.Parallel()
+	d := newFixture(t, "on")
+	g := d.serve(t, d.deps())
+	token := d.createToken(api.RoleMonitor, "").Token
+	denied := []string{
+		"GET /function/f", "POST /async-function/f", "GET /2015-03-31/functions", "POST /2015-03-31/functions/f/invocations",
+		"GET /v1/tenants/acme/as/nodes",
+	}
+	for pattern := range g.routes {
+		if !slices.Contains(monitorRoutes, pattern) {
+			denied = append(denied, regexp.MustCompile(`\{.*?\}`).ReplaceAllString(pattern, "f"))
+		}
+	}
+	for _, request := range denied {
+		method, path, _ := strings.Cut(request, " ")
+		if w := d.do(method, path, token, "{}"); w.Code != 403 {
+			t.Errorf("%s: %d %s", request, w.Code, w.Body)
+		}
+	}
+	for _, pattern := range monitorRoutes {
+		if _, exists := g.routes[pattern]; !exists {
+			t.Errorf("no route %s", pattern)
+		}
+	}
+	d.want(d.do("GET", "/v1/metrics", token, ""), 200, "")
+}
+
 func TestReaderSeesNoCredentials(t *testing.T) {
 	t.Parallel()
 	d := newFixture(t, "on")
