@@ -31,7 +31,10 @@ contents:
 
   # The service reads its keys in /etc/rubato, and must not change them.
   - {dst: /etc/rubato, type: dir, file_info: {mode: 0750, group: rubato}}
-  - {src: site.env, dst: /etc/rubato/site.env, type: config|noreplace, file_info: {mode: 0640, group: rubato}}
+  # A changed conffile would stop the unattended upgrades of a deb where it was edited, so postinstall.sh copies it.
+  - {src: site.env, dst: /usr/share/rubato/site.env, packager: deb, file_info: {mode: 0644}}
+  - {src: site.env, dst: /etc/rubato/site.env, type: config|noreplace, packager: rpm,
+     file_info: {mode: 0640, group: rubato}}
   - {dst: /var/lib/rubato, type: dir, file_info: {mode: 0750, owner: rubato, group: rubato}}
 
   - {src: "${STAGE}/completion/bash", dst: /usr/share/bash-completion/completions/rubato, expand: true}

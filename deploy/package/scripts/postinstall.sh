@@ -1,6 +1,9 @@
 #!/bin/sh
 # Restarts the services that run, so that an upgrade takes effect. It starts no other.
 set -e
+if [ "$1" = configure ] && [ ! -e /etc/rubato/site.env ]; then # dpkg
+	install -m 0640 -g rubato /usr/share/rubato/site.env /etc/rubato/site.env
+fi
 if [ -e /etc/apparmor.d/abi/4.0 ]; then # older versions restrict no namespaces, and cannot read the profile
 	cp /usr/share/rubato/apparmor /etc/apparmor.d/rubato
 	apparmor_parser -r /etc/apparmor.d/rubato || echo "rubato: functions may not be isolated: see rubato doctor" >&2

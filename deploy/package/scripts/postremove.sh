@@ -13,6 +13,7 @@ remove | 0) # dpkg, rpm
 	;;
 esac
 if [ "$1" = purge ]; then
+	rm -f /etc/rubato/site.env
 	for dir in /etc/rubato /var/lib/rubato; do
 		[ ! -d $dir ] || rmdir $dir 2>/dev/null || kept="${kept-} $dir"
 	done

@@ -85,6 +85,7 @@ ready https://127.0.0.1:7070/readyz
 echo "RUBATO_SITE_SLOTS=7" >>/etc/rubato/site.env
 dpkg-deb --raw-extract /mnt/rubato_*.deb next
 sed -i "s/^Version: .*/Version: 1.0.0/" next/DEBIAN/control
+no grep -s site.env next/DEBIAN/conffiles
 dpkg-deb -Znone --build next next.deb
 before=$(cat /run/rubato.pid)
 dpkg -i next.deb
