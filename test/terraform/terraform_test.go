@@ -1,17 +1,21 @@
 //go:build compat
 
-// Package terraform tests deploy/terraform: the format and the tests of its modules, and the example that starts a
-// cluster on this machine. It needs the program terraform, and has no code to call.
+// Package terraform tests deploy/terraform: the format and the tests of its modules, the AWS modules against moto, and
+// the example that starts a cluster on this machine. It needs terraform, and for AWS the provider and moto, as
+// .ci/run installs them. It has no code to call.
 package terraform
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rubato-faas/rubato/internal/testkit/needtest"
 	"github.com/rubato-faas/rubato/internal/testkit/progtest"
@@ -26,9 +30,11 @@ type workspace struct {
 	t   *testing.T
 	dir string
 	env []string
+	// enter is the command that runs its arguments in the workspace's network namespace, if it has one.
+	enter []string
 }
 
-// open copies deploy/terraform. aws is the folder of a stand-in for the AWS provider, or empty.
+// open copies deploy/terraform. aws is the directory of the AWS provider, or empty.
 func open(t *testing.T, aws string) *workspace {
 	t.Helper()
 	needtest.Programs(t, "terraform")
@@ -75,16 +81,27 @@ func copySource(to string) error {
 }
 
 // in returns the same workspace for a subtest.
-func (w *workspace) in(t *testing.T) *workspace { return &workspace{t: t, dir: w.dir, env: w.env} }
+func (w *workspace) in(t *testing.T) *workspace {
+	return &workspace{t: t, dir: w.dir, env: w.env, enter: w.enter}
+}
 
 // run runs terraform in a folder of the workspace, and returns what it prints.
 func (w *workspace) run(dir string, args ...string) string {
 	w.t.Helper()
-	cmd := exec.Command("terraform", args...)
+	return w.exec(dir, append([]string{"terraform"}, args...)...)
+}
+
+func (w *workspace) exec(dir string, args ...string) string {
+	w.t.Helper()
+	args = slices.Concat(w.enter, args)
+	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute) // cleanups run commands too
+	defer cancel()
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	cmd.WaitDelay = time.Second
 	cmd.Dir, cmd.Env = filepath.Join(w.dir, dir), w.env
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		w.t.Fatalf("terraform %v in %s: %v\n%s", args, dir, err, out)
+		w.t.Fatalf("%v in %s: %v\n%s", args, dir, err, out)
 	}
 	return string(out)
 }
@@ -93,16 +110,9 @@ func TestCompatFilesAreFormatted(t *testing.T) {
 	open(t, "").run("", "fmt", "-check", "-diff", "-recursive", "-no-color")
 }
 
-// Runs the tests of each module, with a stand-in for the AWS provider.
+// Runs the tests of each module, which mock the AWS provider's resources.
 func TestCompatModules(t *testing.T) {
-	t.Parallel()
-	aws := t.TempDir()
-	w := open(t, aws)
-	build := exec.Command("go", "build", "-o", aws, "./cmd/...")
-	build.Dir = filepath.Join(source, "aws-schema")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build the stand-in for the AWS provider: %v\n%s", err, out)
-	}
+	w := openIsolated(t)
 	for _, dir := range []string{"modules/settings", "modules/aws-site", "examples/aws-edge-and-core"} {
 		t.Run(filepath.Base(dir), func(t *testing.T) {
 			w := w.in(t)

@@ -26,6 +26,8 @@ module "settings" {
   package  = var.package
   nodejs   = var.nodejs
 
+  pool_package = var.pool_package
+
   cluster_networks = [for network in local.networks : "${network}.0.0/16"]
 }
 

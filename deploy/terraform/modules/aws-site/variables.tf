@@ -68,6 +68,7 @@ variable "pools" {
   description = "Which pools of the settings are here. The number of nodes follows their load."
   type = map(object({
     instance_type = optional(string, "m7i.large")
+    disk_gb       = optional(number, 30) # for the system, code, images and caches
     min           = optional(number, 1)
     max           = number
     cpu_percent   = optional(number, 60) # mean load at which the pool stays as it is

@@ -168,6 +168,7 @@ locals {
   }) }
   init_flags = concat(
     ["--servers", join(",", keys(local.servers[""]))],
+    try(["--domain", coalesce(var.settings.scheduler.gateway.domain)], []),
     var.untrusted_tenants ? ["--untrusted-tenants"] : [],
     var.untrusted_tenants && !local.gvisor ? ["--no-gvisor"] : [],
     [for r in var.regions : "--region ${r}:${join(",", local.init[r])}"],

@@ -31,6 +31,7 @@ output "pools" {
     cloud_init = var.package == null ? null : templatefile("${path.module}/cloud-init.yaml.tftpl", merge(local.boot, {
       name       = "pool-${zone}"
       site       = yamlencode(local.pool_sites[zone])
+      package    = coalesce(var.pool_package, var.package)
       disk       = null
       schedules  = false
       signs      = false

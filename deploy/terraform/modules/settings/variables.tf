@@ -161,6 +161,17 @@ variable "package" {
   }
 }
 
+variable "pool_package" {
+  description = "Package for the nodes of pools, if it is not package. It lets them upgrade after the servers."
+  type        = object({ url = string, sha256 = string })
+  default     = null
+
+  validation {
+    condition     = var.pool_package == null || can(regex("^[0-9a-f]{64}$", var.pool_package.sha256))
+    error_message = "pool_package.sha256 must be 64 hexadecimal digits, as sha256sum prints them."
+  }
+}
+
 variable "fetch_secrets" {
   description = "Shell command that prints the tar.gz with the secrets of machine $NAME of cluster $CLUSTER."
   type        = string

@@ -1,12 +1,15 @@
-# Runs with a stand-in for the AWS provider: see deploy/terraform/README.md.
-mock_provider "aws" {}
-
 mock_provider "aws" {
-  alias = "virginia"
+  source = "../../modules/aws-site/tests/mock"
 }
 
 mock_provider "aws" {
-  alias = "frankfurt"
+  alias  = "virginia"
+  source = "../../modules/aws-site/tests/mock"
+}
+
+mock_provider "aws" {
+  alias  = "frankfurt"
+  source = "../../modules/aws-site/tests/mock"
 }
 
 run "example" {

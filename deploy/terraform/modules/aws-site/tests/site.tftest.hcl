@@ -1,5 +1,6 @@
-# Runs with a stand-in for the AWS provider: see deploy/terraform/README.md.
-mock_provider "aws" {}
+mock_provider "aws" {
+  source = "./tests/mock"
+}
 
 run "settings" {
   module {
@@ -61,8 +62,18 @@ run "site" {
     error_message = "A machine reads its own secret only."
   }
   assert {
-    condition     = base64decode(aws_launch_template.pool["edge"].user_data) == run.settings.pools.edge.cloud_init
+    condition = (
+      yamldecode(base64decode(aws_launch_template.pool["edge"].user_data)).write_files[0].content ==
+      run.settings.pools.edge.site_yaml
+    )
     error_message = "Nodes of a pool get the settings of the pool."
+  }
+  assert {
+    condition = (
+      length(local.pool_cloud_init.edge) < 16000 &&
+      strcontains(yamldecode(local.pool_cloud_init.edge).runcmd[0], "rubato-lifecycle")
+    )
+    error_message = "User data has 16 KiB at most, and starts the unit of the hooks before anything can fail."
   }
 }
 
