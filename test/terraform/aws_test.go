@@ -248,7 +248,9 @@ func TestCompatExampleHasTheCaddyfileOfTheGuide(t *testing.T) {
 	if err != nil || !strings.Contains(string(guide), "```caddyfile\n"+caddyfile+"```") {
 		t.Errorf("the two differ: %v", err)
 	}
-	for _, replaced := range []string{"https://10.0.0.1:7070 https://10.0.0.2:7070", "*.fn.example.com, shop.example.org"} {
+	for _, replaced := range []string{
+		"https://10.0.0.1:7070 https://10.0.0.2:7070", "*.fn.example.com, shop.example.org",
+	} {
 		if !strings.Contains(caddyfile, replaced) || !strings.Contains(w.read(webExample+"/proxy.tf"), replaced) {
 			t.Errorf("the example does not replace %s", replaced)
 		}
@@ -276,7 +278,9 @@ func TestCompatNodeEntersServiceOnlyOnceItHasJoined(t *testing.T) {
 		for _, file := range append(c.files, "state/exists") {
 			w.write(file, "content")
 		}
-		w.env = []string{"PATH=" + w.dir + "/bin:/usr/bin:/bin", "ROOT=.", "STATE_DIRECTORY=state", "GROUP=g", "JOIN_SECONDS=0"}
+		w.env = []string{
+			"PATH=" + w.dir + "/bin:/usr/bin:/bin", "ROOT=.", "STATE_DIRECTORY=state", "GROUP=g", "JOIN_SECONDS=0",
+		}
 		w.exec("", "sh", "modules/aws-site/lifecycle.sh")
 		if got := w.read("log"); got != c.want {
 			t.Errorf("%s: %s", name, got)

@@ -14,8 +14,8 @@ import (
 	"github.com/rubato-faas/rubato/internal/setting"
 )
 
-// chooseWorkerd returns the patch with --runtime workerd if the deployed function runs on that, or a new one can, unless
-// the user names a runtime. A Worker that moved to Node.js without notice would lose its assets and some APIs.
+// chooseWorkerd returns the patch with --runtime workerd if the deployed function runs on that, or a new one can,
+// unless the user names a runtime. A Worker that moved to Node.js unasked would lose its assets and some APIs.
 func (b *Build) chooseWorkerd(ctx context.Context, p *setting.Patch, previous *api.Function) (*setting.Patch, error) {
 	isNamed := b.given.Runtime == workerd.Name
 	if !isNamed {

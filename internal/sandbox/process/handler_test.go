@@ -212,7 +212,9 @@ func TestHandlerWithoutACallbackRespondsBesideAnOpenTimer(t *testing.T) {
 		"index.js": "exports.handler = (code, context) => eval(code);",
 	})
 	s := started(t, newRuntime(t, nil), fn, file)
-	for _, c := range [][2]string{{"setTimeout(context.succeed, 1, 2)", "2"}, {"setInterval(() => {}, 1000); [1]", "[1]"}} {
+	for _, c := range [][2]string{
+		{"setTimeout(context.succeed, 1, 2)", "2"}, {"setInterval(() => {}, 1000); [1]", "[1]"},
+	} {
 		if got := <-evaluate(t.Context(), s, "1", c[0]); got != c[1] {
 			t.Errorf("%s: %s, want %s", c[0], got, c[1])
 		}

@@ -1,11 +1,12 @@
 # Nodes whose number follows the load. A new one counts once it has joined its zone, and an old one drains first.
 locals {
   join_seconds = 600
+  lifecycle    = file("${path.module}/lifecycle.sh") # any change of it replaces the nodes of all pools
 
   pool_boot = { for zone in keys(var.pools) : zone => yamldecode(var.settings.pools[zone].cloud_init) }
   pool_cloud_init = { for zone, boot in local.pool_boot : zone => "#cloud-config\n${yamlencode(merge(boot, {
     write_files = concat(boot.write_files, [
-      { path = "/usr/local/sbin/rubato-lifecycle", permissions = "0700", content = file("${path.module}/lifecycle.sh") },
+      { path = "/usr/local/sbin/rubato-lifecycle", permissions = "0700", content = local.lifecycle },
       { path = "/etc/systemd/system/rubato-lifecycle.service", content = <<-X
         [Unit]
         Description=Lifecycle hooks of this node's Auto Scaling group
