@@ -54,6 +54,8 @@ so it cannot be shown again. Each role includes those before it:
   deploy    change all that belongs to the tenant
   operator  run the cluster and all tenants
 
+The role monitor stands apart: it only reads the metrics and health of the cluster.
+
 With --aws, the output is three shell variables: RUBATO_TOKEN, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The
 last two work at the hub and in regions, but not at edge sites.`,
 		Example: "  TOKEN=$(rubato token create ci --tenant acme --role deploy --expires 90d)\n" +

@@ -3880,7 +3880,7 @@ components:
         detail: {type: string, description: Text for people. Its wording can change.}
         former: {type: boolean, description: The record is of a deleted tenant whose name was used again.}
     Role:
-      description: Each role includes those before it.
+      description: Each role up to `operator` includes those before it. `monitor` only reads metrics and health.
       type: string
       enum: [call, read, deploy, operator, monitor]
     TokenSettings:

@@ -25,7 +25,7 @@ func (a *Admission) enter(who *Identity, isCall bool) (ticket, error) {
 	ownFull, allFull := t.take(a.maxTenantInFlight, a.maxInFlight)
 	admitted := !ownFull && !allFull
 	if !admitted && !isCall {
-		t, admitted = a.useAllowance(own, who.Operator)
+		t, admitted = a.useAllowance(own, who.Operator || who.Monitor)
 	}
 	switch {
 	case admitted:

@@ -190,7 +190,7 @@ func TestCompatAWSClusterChangesSafely(t *testing.T) {
 
 	configure(download("package", "2"))
 	w.expect("a new package for pools", w.plan(webExample), poolTemplate+`.*user_data`, poolGroup)
-	w.run(webExample, "apply", "-no-color", "plan")
+	// That plan is not applied, since moto has no instance refresh.
 	w.run(webExample, "destroy", "-auto-approve", "-no-color", "-parallelism=40")
 }
 
@@ -260,18 +260,23 @@ func TestCompatExampleHasTheCaddyfileOfTheGuide(t *testing.T) {
 // The stand-ins log their arguments. The instance is asked to terminate at once.
 func TestCompatNodeEntersServiceOnlyOnceItHasJoined(t *testing.T) {
 	const epoch, installer = "var/lib/rubato/node/epoch.json", "usr/local/sbin/rubato-interpreters"
+	const inactive = "echo ValidationError; exit 254"
+	const late = "[ -e late ] || { touch late; " + inactive + "; }"
+	never := func(hook string) string { return strings.Repeat(hook+" ", 12) }
 	for name, c := range map[string]struct {
 		files []string
 		aws   string
 		want  string
 	}{
 		"joined":                 {[]string{epoch, installer, "run/rubato-interpreters"}, "", "join stop drain "},
-		"before the hook exists": {[]string{epoch}, "echo ValidationError; exit 254", "join stop drain "},
+		"before the hook exists": {[]string{epoch}, inactive, never("join") + "stop " + never("drain")},
+		"with a late action":     {[]string{epoch}, late, "join join stop drain "},
 		"after a reboot":         {[]string{"state/joined"}, "", "stop drain "},
 		"without a leader":       {nil, "", "poweroff "},
 		"without interpreters":   {[]string{epoch, installer}, "", "poweroff "},
 	} {
 		w := open(t, "")
+		w.write("bin/sleep", "#!/bin/sh")
 		w.write("bin/curl", "#!/bin/sh\necho Terminated")
 		w.write("bin/systemctl", "#!/bin/sh\n"+`[ "$1" = --quiet ] || printf '%s ' "$1" >>log`)
 		w.write("bin/aws", "#!/bin/sh\n"+`printf '%s ' "$6" >>log;`+c.aws)

@@ -70,6 +70,16 @@ resource "aws_iam_instance_profile" "proxy" {
   role = aws_iam_role.proxy.name
 }
 
+# It keeps the first domain. A gateway serves its API at a name that it does not know, so Caddy and the gateways must
+# never disagree about the domain.
+resource "terraform_data" "domain" {
+  input = var.domain
+
+  lifecycle {
+    ignore_changes = [input]
+  }
+}
+
 resource "aws_instance" "proxy" {
   ami                    = data.aws_ssm_parameter.image.insecure_value
   instance_type          = "m7i.large"
@@ -89,6 +99,11 @@ resource "aws_instance" "proxy" {
   # Visitors have no other way in, so only -replace changes it.
   lifecycle {
     ignore_changes = [ami, user_data, instance_type]
+
+    precondition {
+      condition     = terraform_data.domain.output == var.domain
+      error_message = "A new domain would publish the API while machines are replaced. Restore into a new cluster."
+    }
   }
 }
 

@@ -10,12 +10,15 @@ metadata() {
 		curl -fsS -m 5 -H "X-aws-ec2-metadata-token: $token" "http://169.254.169.254/latest/meta-data/$1"
 }
 
-# A node that was launched before its group had the hook has no action to complete.
+# AWS reports a ValidationError while the action is not yet active. It does so for good if the node was launched before
+# its group had the hook, so that error is retried only for two minutes.
 complete_hook() {
+	inactive=0
 	until error=$(aws autoscaling complete-lifecycle-action --auto-scaling-group-name "$GROUP" --lifecycle-hook-name "$1" \
 		--instance-id "$(metadata instance-id)" --lifecycle-action-result CONTINUE 2>&1); do
 		echo "$error" >&2
-		case $error in *ValidationError*) break ;; esac
+		case $error in *ValidationError*) inactive=$((inactive + 1)) ;; esac
+		[ "$inactive" -lt 12 ] || break
 		sleep 10
 	done
 }
@@ -31,7 +34,9 @@ if [ ! -e "$state/joined" ]; then
 	until has_joined; do
 		# The group replaces a stopped node. That protects the old ones even in a refresh that began before the hook.
 		if [ "$(date +%s)" -ge "$deadline" ]; then
-			echo "this node has not joined its zone within $JOIN_SECONDS s: see /var/log/cloud-init-output.log" >&2
+			echo "this node has not joined its zone within $JOIN_SECONDS s: its logs follow" >&2
+			tail -n 20 "$root/var/log/cloud-init-output.log" >&2 || true
+			journalctl -n 20 -u rubato.service >&2 || true
 			exec systemctl poweroff
 		fi
 		sleep 2

@@ -14,6 +14,7 @@ locals {
         Environment=GROUP=${local.cluster}-${zone} JOIN_SECONDS=${local.join_seconds}
         Environment=AWS_REGION=${data.aws_region.here.region}
         ExecStart=/usr/local/sbin/rubato-lifecycle
+        StandardError=journal+console
         StateDirectory=rubato-lifecycle
         Restart=on-failure
         RestartSec=10
