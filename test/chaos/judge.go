@@ -165,12 +165,12 @@ func timeline(c *call, runs []run, events []event) string {
 		return fmt.Sprintf("%.3f", t.Sub(from.at).Seconds())
 	}
 	var s strings.Builder
-	s.WriteString(fmt.Sprintf(
+	fmt.Fprintf(&s,
 		"seconds after %s at %s: called %s, returned %s", from.what, from.at.UTC().Format("15:04:05.000"), after(c.began),
 		after(c.began.Add(c.took)),
-	))
+	)
 	for _, r := range runs {
-		s.WriteString(fmt.Sprintf(", ran on %s from %s to %s", r.node, after(r.began), after(r.ended)))
+		fmt.Fprintf(&s, ", ran on %s from %s to %s", r.node, after(r.began), after(r.ended))
 	}
 	return s.String()
 }

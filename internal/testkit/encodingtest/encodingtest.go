@@ -19,9 +19,10 @@ import (
 const Page = "<p>a page of the origin</p>"
 
 var (
-	// Encodings are those that an origin can prefer, and Visitors the values of Accept-Encoding that reach a proxy.
+	// Encodings are those that an origin can prefer.
 	Encodings = []string{"identity", "gzip", "deflate", "br", "zstd"}
-	Visitors  = []string{"", "identity", "gzip", "deflate", "br", "zstd", "gzip;q=0, br", "gzip, deflate, br, zstd"}
+	// Visitors are the values of Accept-Encoding that reach a proxy.
+	Visitors = []string{"", "identity", "gzip", "deflate", "br", "zstd", "gzip;q=0, br", "gzip, deflate, br, zstd"}
 )
 
 // brotliPage is Page in one uncompressed block, and an empty last one.
