@@ -19,7 +19,6 @@ import (
 	"github.com/rubato-faas/rubato/internal/base/bom"
 	"github.com/rubato-faas/rubato/internal/base/callid"
 	"github.com/rubato-faas/rubato/internal/objectstore"
-	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
 	"github.com/rubato-faas/rubato/internal/sandbox"
 	"github.com/rubato-faas/rubato/zonesched/followup"
 )
@@ -176,8 +175,8 @@ func (b *batch) findEarlier(ctx context.Context) (isComplete bool, err error) {
 		return statErr == nil
 	}
 	b.isRetry, err = b.isKnown(ctx, b.line(0))
-	isComplete = hasMark(deadletter.MarkBatch)
-	isOver := hasMark(deadletter.MarkCanceled) || isComplete && !b.isRetry
+	isComplete = hasMark(objectstore.MarkBatch)
+	isOver := hasMark(objectstore.MarkCanceled) || isComplete && !b.isRetry
 	if isOver && err == nil {
 		err = fmt.Errorf("%w: this idempotency key and these lines were submitted before, as group %s: use a new key "+
 			"to run them again", api.ErrExists, b.member.ID)
@@ -211,7 +210,7 @@ func (b *batch) submit(ctx context.Context) error {
 			return err
 		}
 	}
-	_, err := b.objects.store.Put(ctx, b.markKey(deadletter.MarkBatch), bytes.NewReader(nil))
+	_, err := b.objects.store.Put(ctx, b.markKey(objectstore.MarkBatch), bytes.NewReader(nil))
 	return err
 }
 

@@ -98,6 +98,14 @@ func DeadLetterKey(tenant, id, function string) string {
 // ResentKey is the key of a zone's claim to resend a dead letter.
 func ResentKey(tenant, id string) string { return "t/" + tenant + "/r/" + id }
 
+// The marks of a group that both gateways and leaders read.
+const (
+	// MarkBatch means that all lines of a batch were accepted.
+	MarkBatch = "batch"
+	// MarkCanceled means that the whole group was canceled.
+	MarkCanceled = "canceled"
+)
+
 // MarkPrefix is the prefix of the keys of the marks of a group in a zone.
 func MarkPrefix(tenant, zone, group string) string {
 	return "t/" + tenant + "/g/" + zone + "/" + group + "/"

@@ -67,11 +67,12 @@ func TestIntegrationLeadersKilled(t *testing.T) {
 }
 
 // TestIntegrationLeadersKilled injects the same fault in every run.
-func TestIntegrationFaultsInTheShop(t *testing.T) {
+func TestIntegrationFaultsInApplications(t *testing.T) {
 	if os.Getenv(tableOf) == "" || os.Getenv(onlyOf) != "" {
 		t.Skip("runs under make chaos, without FAULT")
 	}
-	testShopSurvivesKilledLeaders(t)
+	t.Run("shop", testShopSurvivesKilledLeaders)
+	t.Run("batch", testBatchSurvivesKilledLeaders)
 }
 
 // Injects all faults, one after another, each into a cluster of its own. It writes the table of what callers saw.

@@ -85,10 +85,7 @@ func (l *batchLedger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // The leaders are killed twice during a batch with retries. Each document is joined once, after all of its pages.
-func TestIntegrationFaultsInABatch(t *testing.T) {
-	if os.Getenv(tableOf) == "" || os.Getenv(onlyOf) != "" {
-		t.Skip("runs under make chaos, without FAULT")
-	}
+func testBatchSurvivesKilledLeaders(t *testing.T) {
 	c := newCluster(t, options{nodesLive: true})
 	l := &batchLedger{t: t, attempts: map[string]int{}, done: map[string]int{}}
 	ledger := httptest.NewServer(l)

@@ -227,6 +227,8 @@ module "site" {
 		t.Fatalf("%v: %s", err, out)
 	}
 	w.adaptToMoto()
+	const template = "modules/aws-site/main.tf"
+	w.write(template, strings.ReplaceAll(w.read(template), "    ebs {", "    ebs {\n      volume_size = 8"))
 	w.publishImage(0)
 	w.write(dir+"/main.tf", fmt.Sprintf(root, download("package", "1")))
 	w.run(dir, "get")

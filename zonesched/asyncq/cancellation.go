@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/rubato-faas/rubato/api"
-	"github.com/rubato-faas/rubato/internal/objectstore/deadletter"
+	"github.com/rubato-faas/rubato/internal/objectstore"
 	"github.com/rubato-faas/rubato/zonesched/async"
 )
 
@@ -22,7 +22,7 @@ func cancellationKey(f api.QueueFilter) string {
 // then pass it to its core.
 func (q *Queue) CancelAll(ctx context.Context, f api.QueueFilter) (*async.Cancellation, error) {
 	if f.Group != "" { // first, so that its final call cannot run, and its letters cannot be resent
-		if err := q.Letters.Mark(ctx, f.Tenant, deadletter.MarkCanceled, f.Group); err != nil {
+		if err := q.Letters.Mark(ctx, f.Tenant, objectstore.MarkCanceled, f.Group); err != nil {
 			return nil, err
 		}
 	}

@@ -16,14 +16,8 @@ import (
 // succeeded. Instead, a call that leaves the queue without success first writes an empty object, a mark, in each of
 // its groups. The mark of a letter is named like the letter, ID/FUNCTION.
 
-// The marks that stand for no single letter.
-const (
-	// MarkBatch means that all lines of a batch were accepted.
-	MarkBatch = "batch"
-	// MarkCanceled means that the whole group was canceled.
-	MarkCanceled = "canceled"
-	markLost     = "lost"
-)
+// markLost, like the marks of package objectstore, stands for no single letter.
+const markLost = "lost"
 
 // namedFailures limits the IDs in the reason of a final call.
 const namedFailures = 10
@@ -80,7 +74,7 @@ func (s *Store) Marks(ctx context.Context, tenant, group string) (Marks, error) 
 			m.Failed = append(m.Failed, name)
 		case name == markLost:
 			m.Lost = true
-		case name == MarkCanceled:
+		case name == objectstore.MarkCanceled:
 			m.Canceled = true
 		}
 	}
@@ -124,7 +118,7 @@ func (s *Store) checkResend(ctx context.Context, tenant string, l *Letter) error
 			api.ErrInvalid, l.ID, l.Zone)
 	}
 	for _, group := range l.Groups {
-		canceled, err := s.exists(ctx, objectstore.MarkPrefix(tenant, s.zone, group)+MarkCanceled)
+		canceled, err := s.exists(ctx, objectstore.MarkPrefix(tenant, s.zone, group)+objectstore.MarkCanceled)
 		if err != nil {
 			return err
 		}
