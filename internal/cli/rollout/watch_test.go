@@ -40,8 +40,10 @@ func TestAtomicGroupEndsAsAWhole(t *testing.T) {
 	for after, want := range []string{api.RolloutAbort, api.RolloutFinish} {
 		ctx, signal := context.WithCancel(t.Context())
 		c := &interrupted{ended: map[string]string{}, after: after, signal: signal}
-		g := Group{Cluster: c, Progress: io.Discard, Atomic: true, Outcome: InProgress}
-		g.Rollouts = []api.Rollout{{Function: "a", Candidate: 2}, {Function: "b", Candidate: 2}}
+		g := Group{
+			Cluster: c, Progress: io.Discard, Atomic: true, Outcome: InProgress,
+			Rollouts: []api.Rollout{{Function: "a", Candidate: 2}, {Function: "b", Candidate: 2}},
+		}
 		err := g.Finish(ctx)
 		if c.ended["a"] != want || c.ended["b"] != want || (err == nil) != (want == api.RolloutFinish) {
 			t.Errorf("a signal after %d functions: %v, %v", after, c.ended, err)
