@@ -39,7 +39,8 @@ func (x *index) add(c *call) {
 
 func (x *index) remove(c *call) {
 	x.calls--
-	rest := x.ordered.after(max(c.seq, 1) - 1) // a stream that was created again repeats sequences
+	first := sort.Search(len(x.ordered), func(i int) bool { return x.ordered[i].seq >= c.seq })
+	rest := x.ordered[first:] // a stream that was created again repeats sequences
 	rest[slices.Index(rest, entry{c.seq, c})].call = nil
 	for len(x.ordered) > 0 && x.ordered[0].call == nil {
 		x.ordered = x.ordered[1:]
