@@ -37,7 +37,7 @@ func TestBulkCancellationWaitsForTheRemoval(t *testing.T) {
 }
 
 func TestLettersAreResentTogetherUnlessALimitPromisesOrder(t *testing.T) {
-	for function, concurrent := range map[string]bool{`{}`: true, `{"max_running": 1}`: false} {
+	for function, concurrent := range map[string]bool{`{}`: true, `{"controls": {"max_running": 1}}`: false} {
 		var once sync.Once
 		second, overtaken := make(chan struct{}), false
 		runAgainst(t, func(w http.ResponseWriter, r *http.Request) {

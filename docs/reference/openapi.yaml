@@ -123,6 +123,8 @@ paths:
       responses:
         '202':
           description: The group.
+          headers:
+            Location: {description: Path of the group., schema: {type: string}}
           content: {application/json: {schema: {$ref: '#/components/schemas/GroupStatus'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/Error', description: No such function.}

@@ -91,6 +91,7 @@ func TestOpenAPIMatchesResponses(t *testing.T) {
 	c.objects()
 	c.calls()
 	c.deadLetters()
+	c.groups()
 	c.functionURLs()
 	c.do(200, "putPrivate", "orders", "")
 	c.do(200, "deletePrivate", "orders", "")
@@ -234,6 +235,17 @@ func (c *specClient) deployments() {
 	c.do(403, "listFunctions", "?all=1", "")
 	c.do(401, "listFunctions", "", "", "Authorization", "")
 	c.do(202, "prewarm", "sleep", `{"count": 1}`)
+}
+
+func (c *specClient) groups() {
+	_, body := c.do(202, "mapFunction", "sleep?then=sleep", `{"ms": 60000}`+"\n", "Content-Type", "application/jsonl")
+	var group api.GroupStatus
+	must(c.t, json.Unmarshal([]byte(body), &group))
+	c.await("listQueue", "?function=sleep", group.ID)
+	c.do(200, "getGroup", group.ID, "")
+	c.do(200, "cancelGroup", group.ID, "")
+	c.do(200, "cancelQueue", "?function=sleep", "")
+	c.do(404, "cancelQueue", "?function=missing", "")
 }
 
 // tenants needs the zone "lost", which is registered and silent.

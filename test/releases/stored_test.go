@@ -43,7 +43,7 @@ func check(t *testing.T, err error) {
 }
 
 // The log and the snapshot of each release give the same catalog. Replicas of a supported release and of this version
-// may share a log, so both must also write the same bytes.
+// may share a log, so both must also write the same bytes, after a version that the release reads.
 func TestLogAndSnapshot(t *testing.T) {
 	eachRelease(t, func(t *testing.T, dir string) {
 		applied := catalog.New()
@@ -54,8 +54,11 @@ func TestLogAndSnapshot(t *testing.T) {
 			check(t, result.Err())
 			cmd, err := catalog.DecodeCommand(s.data)
 			check(t, err)
-			if again, err := catalog.EncodeCommand(cmd); err != nil || isSupported && !bytes.Equal(again, s.data) {
-				t.Errorf("%s is encoded as %x, %v; want %x", s.name, again, err, s.data)
+			again, err := catalog.EncodeCommand(cmd)
+			check(t, err)
+			isSame := int(again[0]) <= logVersions[filepath.Base(dir)] && bytes.Equal(again[1:], s.data[1:])
+			if isSupported && !isSame {
+				t.Errorf("%s is encoded as %x; want %x", s.name, again, s.data)
 			}
 		}
 		want := read(t, dir, "snapshot")

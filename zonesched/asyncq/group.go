@@ -106,7 +106,8 @@ func (q *Queue) Group(
 	s.Lost = marks.Lost
 	s.Canceled = marks.Canceled
 	if known := isRoot || s.Pending > 0 || s.Then != "" || marks.Any; !known && err == nil {
-		err = fmt.Errorf("%w: no group %s in zone %s: want the ID of a batch, or of a call of a function with --then",
+		err = fmt.Errorf("%w: no group %s in zone %s: want the ID of a batch, or of a call of a function with --then. "+
+			"If it began at another site, ask a gateway of that site",
 			api.ErrNotFound, id, q.cfg.Zone)
 	}
 	return s, err

@@ -350,7 +350,7 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	l.rubato(0, hub, "tenant", "delete", "gone", "--yes") // it completes while the test continues
 	l.rubato(0, hub, "tenant", "create", "acme", "--functions", "3")
 	token := l.token(hub, "acme")
-	l.retry(hub, "deploy", "echo", function)
+	l.retry(hub, "deploy", "echo", function, "--anywhere")
 	l.rubato(0, hub, "publish", "echo")
 	for range 4 { // more than are kept: the numbers have a gap
 		l.rubato(0, hub, "deploy", "echo", function, "--env", "A=B")
@@ -364,7 +364,8 @@ func TestLostClusterComesBackFromItsBackup(t *testing.T) {
 	}
 	before := slices.Delete(versions(), 1, 2) // a backup has the last three versions and the published ones
 	l.rubato(0, hub, "secret", "set", "PASSWORD", "--file", text)
-	l.rubato(0, hub, "deploy", "guarded", function, "--secret", "PASSWORD", "--max-running", "3", "--retries", "2")
+	l.rubato(0, hub, "deploy", "guarded", function, "--anywhere", "--secret", "PASSWORD",
+		"--max-running", "3", "--retries", "2")
 	l.rubato(0, hub, "private", "guarded")
 	l.rubato(0, hub, "schedule", "add", "often", "@every 1s", "--function", "guarded")
 	source := l.source(&api.EventSource{

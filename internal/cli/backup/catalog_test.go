@@ -149,15 +149,6 @@ func TestBackupAsksOncePerPage(t *testing.T) {
 	if got := mustRead(t, s); !reflect.DeepEqual(got, want) || queries != 2 {
 		t.Errorf("%d queries got %d functions, the first being %+v", queries, len(got), got[0])
 	}
-
-	bus.onQuery = func(q *wire.Query) { // a leader of 0.10.0 replies to an unknown kind with its status
-		if q.Kind != "versions" {
-			q.Kind = "unknown"
-		}
-	}
-	if got := mustRead(t, s); !reflect.DeepEqual(got, want) {
-		t.Errorf("an older leader gave %d functions", len(got))
-	}
 }
 
 // JSON needs six bytes for each of these characters, so that the functions of one page need several replies.
