@@ -88,9 +88,11 @@ func readAt(f io.ReaderAt, offset int64) []byte {
 	return b[:n]
 }
 
-// clusterFileRE matches the key for secrets, the hub key, tokens.yaml, and the output of "rubato init kubernetes".
+// clusterFileRE matches the key for secrets, the hub key, tokens.yaml, the dashboard's URL with its key, and the output
+// of "rubato init kubernetes".
 var clusterFileRE = regexp.MustCompile(`\A(?:# Keys of Rubato's secrets\.|# Rubato's hub key\.|` +
 	`# \{token: at least 16 characters, tenant: name|` +
+	`http://127\.0\.0\.1:\d+/#key=[A-Z2-7]+\z|` +
 	`(?:apiVersion: v1\nkind: Namespace\n.*\n.*\n---\n)?apiVersion: v1\nkind: Secret\nmetadata:\n  labels:\n.*\n` +
 	`    app\.kubernetes\.io/name: rubato\n)`)
 
