@@ -14,7 +14,7 @@ import (
 // both zones.
 func TestRubatoIsNotBehindInBasics(t *testing.T) {
 	o := DefaultBasicsOptions()
-	o.Live, o.Simulated, o.Seeds, o.Policies = 0, []int{4, 50}, 1, []string{"rubato", "fixed-delay", "openwhisk"}
+	o.Live, o.Simulated, o.Seeds, o.Policies = 0, []int{4, 64}, 1, []string{"rubato", "fixed-delay", "openwhisk"}
 	r, err := Basics(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
