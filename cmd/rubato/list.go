@@ -119,7 +119,8 @@ func (g *globals) showFunction(
 	versions, err := c.Versions(ctx, name)
 	if err != nil {
 		versions = fns[i : i+1]
-		if !errors.Is(err, api.ErrNotFound) {
+		isExpected := errors.Is(err, api.ErrNotFound) || errors.Is(err, api.ErrDenied) // a joined site lists no versions
+		if !isExpected {
 			fmt.Fprintf(cmd.ErrOrStderr(), "only the newest version was checked for isolation: %v\n", err)
 		}
 	}
