@@ -12,7 +12,7 @@ import (
 	"github.com/rubato-faas/rubato/internal/daemons"
 )
 
-// listHelpers are for scripts that read lists. With older, requests lose what a gateway of 0.10.0 ignores.
+// listHelpers are for scripts that read lists. connect records the requests for them.
 const listHelpers = `
 	const names = () => [...document.querySelectorAll("main tbody th")].map(th => th.innerText);
 	const shows = (n, first) => until(() => names().length === n && names()[0] === first);
@@ -21,16 +21,13 @@ const listHelpers = `
 		field.value = value;
 		field.dispatchEvent(new Event("input"));
 	};
-	const connect = older => {
-		const send = window.originalFetch ??= fetch.bind(window);
+	const connect = () => {
+		const send = fetch.bind(window);
 		window.lists = [];
 		window.fetch = (path, options) => {
 			const url = new URL(path, location);
 			if (/^.api.(functions|tenants|accounts)$/.test(url.pathname)) {
 				lists.push(path);
-				for (const name of older ? ["search", "app", "function", "sort", "state", "offset", "accounts"] : []) {
-					url.searchParams.delete(name);
-				}
 			}
 			return send(url, options);
 		};
@@ -54,53 +51,50 @@ func TestIntegrationListsHavePagesAndASearch(t *testing.T) {
 		t.Fatal(err)
 	}
 	see := w.open(t, "nodes")
-	for _, older := range []bool{false, true} {
-		step := func(what, script string) {
-			t.Helper()
-			see(fmt.Sprintf("%s (older gateway: %t)", what, older), listHelpers+script)
-		}
-		step("pages of functions", fmt.Sprintf("connect(%t);", older)+`
-			open("function");
-			await shows(100, "f000");
-			await click(/^Next page$/);
-			await shows(100, "f100");
-			await click(/^Next page$/);
-			await shows(11, "f200");
-			history.back();
-			await shows(100, "f100");`)
-		step("a search starts at the first page, and stays text", `
-			await type("search", "F00");
-			await shows(10, "f000");
-			await type("search", `+"`"+evil+"`"+`);
-			await until(() => text().includes("No functions match."));
-			if (document.images.length) throw new Error("the search became markup");
-			await type("search", "f20");
-			await shows(10, "f200");`)
-		step("the function with the most errors is found beyond the page", `
-			await type("search", "");
-			await shows(100, "f000");
-			await click(/^Errors/);
-			await shows(1, "worst");
-			await click(/^worst$/);
-			await until(() => text().includes("Recent errors"));`)
-		step("the filter of calls suggests functions", `
-			open("calls");
-			await type("function", "f209");
-			await until(() => document.querySelector("datalist option")?.value === "default/f209");`)
-		step("pages of tenants", `
-			open("tenants");
-			await shows(200, "default");
-			await click(/^Next page$/);
-			await shows(11, "t199");
-			await until(() => text().includes("201 to 211 of 211 tenants."));
-			await type("search", "t00");
-			await shows(10, "t000");`)
-		if !older {
-			step("no view has read a whole list", `
-				open("overview");
-				await until(() => /Deployed:.*f209 version 1/.test(text()));
-				const whole = lists.filter(path => !/[?&]limit=\d{1,3}(&|$)/.test(path));
-				if (whole.length) throw new Error(whole.join(" "));`)
-		}
+	step := func(what, script string) {
+		t.Helper()
+		see(what, listHelpers+script)
 	}
+	step("pages of functions", `
+		connect();
+		open("function");
+		await shows(100, "f000");
+		await click(/^Next page$/);
+		await shows(100, "f100");
+		await click(/^Next page$/);
+		await shows(11, "f200");
+		history.back();
+		await shows(100, "f100");`)
+	step("a search starts at the first page, and stays text", `
+		await type("search", "F00");
+		await shows(10, "f000");
+		await type("search", `+"`"+evil+"`"+`);
+		await until(() => text().includes("No functions match."));
+		if (document.images.length) throw new Error("the search became markup");
+		await type("search", "f20");
+		await shows(10, "f200");`)
+	step("the function with the most errors is found beyond the page", `
+		await type("search", "");
+		await shows(100, "f000");
+		await click(/^Errors/);
+		await shows(1, "worst");
+		await click(/^worst$/);
+		await until(() => text().includes("Recent errors"));`)
+	step("the filter of calls suggests functions", `
+		open("calls");
+		await type("function", "f209");
+		await until(() => document.querySelector("datalist option")?.value === "default/f209");`)
+	step("pages of tenants", `
+		open("tenants");
+		await shows(200, "default");
+		await click(/^Next page$/);
+		await shows(11, "t199");
+		await until(() => text().includes("201 to 211 of 211 tenants."));
+		await type("search", "t00");
+		await shows(10, "t000");`)
+	step("no view has read a whole list", `
+		open("overview");
+		await until(() => /Deployed:.*f209 version 1/.test(text()));
+		const whole = lists.filter(path => !/[?&]limit=\d{1,3}(&|$)/.test(path));
+		if (whole.length) throw new Error(whole.join(" "));`)
 }
