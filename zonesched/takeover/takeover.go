@@ -66,7 +66,9 @@ type Machine struct {
 	joined     time.Time // when the others should have reconnected after the last EvDisconnected
 	isResuming bool      // no probe has followed the last EvDisconnected, so a reply is from before it
 	doubt      doubt
-	watch      // is reset for each leader
+	leads      bool
+	ledUntil   time.Time // when this scheduler last learned that it was replaced
+	watch                // is reset for each leader
 }
 
 // doubt says why a silent leader may be healthy. Any reply of a leader ends it.
@@ -110,6 +112,10 @@ func (m *Machine) Step(now time.Time, ev Event, out []Action) []Action {
 		m.doubt = doubt{hasLed: true}
 		fallthrough
 	case ev.Kind == EvLeader:
+		if m.leads {
+			m.ledUntil = now
+		}
+		m.leads = ev.Mine
 		if m.silentFor() > m.allowed(m.leader, now)/2 { // another standby may have been slightly faster
 			m.old, m.replacedAt = m.leader, now
 		}
@@ -139,7 +145,9 @@ func (m *Machine) Step(now time.Time, ev Event, out []Action) []Action {
 		out = append(out, Action{Kind: ActWake, At: now.Add(probeInterval)})
 	case EvReply:
 		m.hadReply = true
-		if !m.isResuming {
+		// A reply names no sender, and a leader that was just replaced may still be subscribed to its own probes.
+		mayBeOwn := now.Sub(m.ledUntil) < startupGrace
+		if !m.isResuming && !mayBeOwn {
 			m.doubt = doubt{}
 		}
 		m.watch = watch{leader: m.leader, alive: now, from: now}

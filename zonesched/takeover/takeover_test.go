@@ -241,6 +241,7 @@ func TestWhenAStandbyInDoubtRevokes(t *testing.T) {
 	for name, c := range map[string]struct {
 		name         string
 		before       []Event
+		gap          time.Duration // between those
 		withoutHello int
 		want         time.Duration // to the second
 	}{
@@ -250,14 +251,15 @@ func TestWhenAStandbyInDoubtRevokes(t *testing.T) {
 		"it was cut off":              {before: []Event{follow, reply, cut}, want: 10*time.Second + RouteGrace},
 		"its earlier process leads":   {name: "a", before: []Event{follow}, want: 10 * time.Second},
 		"it was deposed":              {before: []Event{lead, follow}, want: never},
-		"its successor has replied":   {before: []Event{lead, follow, reply}, want: 10 * time.Second},
+		"its successor has replied":   {before: []Event{lead, follow, reply}, gap: time.Second, want: 10 * time.Second},
+		"it has replied to itself":    {before: []Event{lead, follow, reply}, gap: time.Millisecond, want: never},
 		"its successor reaches none":  {before: []Event{lead, follow}, withoutHello: 2, want: 10*time.Second + RouteGrace},
 	} {
 		cfg, start := config(), time.Unix(1e9, 0)
 		cfg.Name = c.name
 		m, got := New(cfg), never
-		for _, ev := range c.before {
-			m.Step(start, ev, nil)
+		for i, ev := range c.before {
+			m.Step(start.Add(time.Duration(i)*c.gap), ev, nil)
 		}
 		for at := 10 * time.Second; at < time.Minute && got == never; at += probeInterval {
 			m.Step(start.Add(at), Event{Kind: EvNoResponders, Leader: "a"}, nil)
