@@ -195,15 +195,20 @@ func putFunction(ctx context.Context, hc *http.Client, gateway, token, name, dig
 	return err
 }
 
-// Flush empties the nodes of the first zone, and returns once they are empty.
+// Flush empties the nodes of the first zone, and returns once they are empty. A flush spares what is in use, so it is
+// repeated every second.
 func (c *Client) Flush(ctx context.Context, tenant string) error {
-	if _, err := request(ctx, c.hc, http.MethodPost, c.gateways[0]+"/v1/flush", c.tokens[tenant], nil); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	holds := func(n zoneview.Node) bool { return n.Objects > 0 || n.MemUsedMB > 0 }
+	var flushedAt time.Time
 	for {
+		if time.Since(flushedAt) >= time.Second {
+			if _, err := request(ctx, c.hc, http.MethodPost, c.gateways[0]+"/v1/flush", c.tokens[tenant], nil); err != nil {
+				return err
+			}
+			flushedAt = time.Now()
+		}
 		var nodes []zoneview.Node
 		err := c.get(ctx, 0, tenant, "/v1/nodes", &nodes)
 		if err != nil || len(nodes) > 0 && !slices.ContainsFunc(nodes, holds) {
