@@ -21,7 +21,7 @@ func TestCompatBenchEdgeMany(t *testing.T) {
 	}
 }
 
-func TestCompatBenchEdgeLate(t *testing.T) { benchSlowSites(t, "late", "3s", 4) }
+func TestCompatBenchEdgeLate(t *testing.T) { benchSlowSites(t, "late", "3s", 5) }
 
 func benchSlowSites(t *testing.T, scene, duration string, contenders int) (linkMB []float64) {
 	if os.Geteuid() != 0 {

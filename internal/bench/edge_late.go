@@ -20,6 +20,8 @@ const (
 	latePayload = `{"n":700}`
 	// noSharing is Rubato without the setting forward_by_proofs.
 	noSharing = "no sharing"
+	// withAnywhere is Rubato with functions that may run at the hub instead of waiting for a cold start.
+	withAnywhere = "with anywhere"
 )
 
 func lateScene() edgeScene {
@@ -27,13 +29,13 @@ func lateScene() edgeScene {
 		manySites, lateFunctions)}
 }
 
-func lateContenders() []string { return []string{edgeOnly, hubOnly, noSharing, ours} }
+func lateContenders() []string { return []string{edgeOnly, hubOnly, noSharing, withAnywhere, ours} }
 
 // runLate gives each contender a new cluster, one after another: their hubs would compete for the host's cores.
 func (o *EdgeOptions) runLate(ctx context.Context, seed uint64, progress func(float64)) (all edgeRun, _ error) {
 	names := lateContenders()
 	for i, name := range names {
-		t := manyTrial{EdgeOptions: o, noSharing: name == noSharing}
+		t := manyTrial{EdgeOptions: o, noSharing: name == noSharing, anywhere: name == withAnywhere}
 		t.progress = func(share float64) { progress((float64(i) + share) / float64(len(names))) }
 		err := t.addLate(ctx, name, seed, &all)
 		if err != nil {

@@ -32,6 +32,7 @@ type manyTrial struct {
 	*EdgeOptions
 	progress  func(share float64)
 	noSharing bool
+	anywhere  bool // the functions are deployed as with --anywhere
 
 	cgroups quota.Cgroups
 	client  Client       // with the gateways of the sites
@@ -112,7 +113,17 @@ func (t *manyTrial) start(ctx context.Context, sites []string, loads []*Load) er
 		t.client.gateways = append(t.client.gateways, gateway)
 	}
 	all := Client{hc: t.client.hc, gateways: append([]string{hub}, t.client.gateways...)}
-	return all.deployAll(ctx, loads, t.Functions)
+	err = all.deployAll(ctx, loads, t.Functions)
+	if err != nil || !t.anywhere {
+		return err
+	}
+	for _, l := range loads {
+		_, err = request(ctx, all.hc, http.MethodPut, hub+"/v1/functions/"+l.Function+"/anywhere", "", nil)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // startPlace starts the hub or a site, with one node in a cgroup. It returns the gateway.

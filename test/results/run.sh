@@ -46,17 +46,19 @@ measure() {
 }
 
 measure edge bin/rubato bench edge --seed 11 --seeds 2
-measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s --seeds 3
-measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 61 --seeds 5 \
+measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s --seed 161 --seeds 3
+measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 161 --seeds 5 \
 	--chart "$root/docs/pictures/proxies.svg"
-measure overload bin/rubato bench proxies --only spike --seeds 3
-measure random-zones make -s random-zones MEASURE=1 ZONES=91001-91200
+measure failing-replica bin/rubato bench proxies --only failing --seed 161
+measure overload bin/rubato bench proxies --only spike --seed 161 --seeds 3
+measure random-zones make -s random-zones MEASURE=1 ZONES=93501-93700
 measure random-zones-servers make -s random-zones MEASURE=1 ZONES=7017,7300,7380,7385 # the worst known losses
-measure random-fleets make -s random-fleets MEASURE=1 SEEDS=1001-1100
-measure random-fleets-long make -s random-fleets MEASURE=1 SEEDS=1001-1040 LENGTH=4
-measure sharing make -s random-fleets MEASURE=1 SEEDS=1001-1100 AGAINST=alone
+measure random-fleets make -s random-fleets MEASURE=1 SEEDS=830001-830100
+measure random-fleets-long make -s random-fleets MEASURE=1 SEEDS=830001-830040 LENGTH=4
+measure random-fleets-small make -s random-fleets MEASURE=1 FAMILY=small-sites SEEDS=830001-830060
+measure sharing make -s random-fleets MEASURE=1 SEEDS=830001-830100 AGAINST=alone
 for family in edge regions siblings; do
-	measure "incidents-$family" make -s random-fleets MEASURE=1 FAMILY="$family" SEEDS=1001-1036 INCIDENTS=1
+	measure "incidents-$family" make -s random-fleets MEASURE=1 FAMILY="$family" SEEDS=830001-830036 INCIDENTS=1
 done
 # The phase "gateway" needs nearly all of 24 GiB, and README quotes none of its figures.
 measure large-catalog make -s large-catalog WITHOUT=gateway
@@ -66,12 +68,12 @@ for run in 1 2 3; do
 	measure "zone-size-state-$run" bin/rubato sim run scenarios/region/one-zone-state.yaml --costs
 	measure "region-$run" make -s region
 done
-measure peers-objects make -s bench-peers PEERS_FLAGS="--scenes objects --seeds 1 2 3 4 5 6"
+measure peers-objects make -s bench-peers PEERS_FLAGS="--scenes objects --seeds 161 162 163 164 165 166"
 for scene in models bursts unequal hot leave; do
-	measure "peers-$scene" make -s bench-peers PEERS_FLAGS="--scenes $scene"
+	measure "peers-$scene" make -s bench-peers PEERS_FLAGS="--scenes $scene --seeds 161 162 163"
 done
 
-real=(bin/rubato bench real --state "$results/testbed" --redo-invalid --seed 71 --rival-seeds 5)
+real=(bin/rubato bench real --state "$results/testbed" --redo-invalid --seed 171 --rival-seeds 5)
 slow_node=("${real[@]}" --scenes slow-node --seeds 3 --policies "rubato,averages,least-loaded")
 measure slow-node-60s "${slow_node[@]}"
 measure slow-node-15s "${slow_node[@]}" --duration 20s # the fault takes three quarters of it
