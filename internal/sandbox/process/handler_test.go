@@ -209,7 +209,7 @@ func TestSynchronousNodeHandler(t *testing.T) {
 func TestHandlerWithoutACallbackRespondsBesideAnOpenTimer(t *testing.T) {
 	t.Parallel()
 	fn, file := source(t, "nodejs", "index.handler", map[string]string{
-		"index.js": "exports.handler = (code, context) => eval(code);",
+		"index.js": "exports.handler = (code, context) => code.arguments ?? eval(code);",
 	})
 	s := started(t, newRuntime(t, nil), fn, file)
 	for _, c := range [][2]string{

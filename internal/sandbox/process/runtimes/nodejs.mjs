@@ -186,7 +186,9 @@ function isPlain(value) {
 function mayTakeCallback(handler) {
   const source = String(handler);
   const parameters = /^[\w\s$]*\(([^)]*)/.exec(source)?.[1] ?? "";
-  return handler.length >= 3 || /=|\.\.\./.test(parameters) || /\barguments\b|\[native code\]/.test(source);
+  // A property of that name, as in AppSync's event.arguments, is not the arguments object.
+  const readsArguments = /(?:[^.]|\.\.\.)\barguments\b/.test(source);
+  return handler.length >= 3 || /=|\.\.\./.test(parameters) || readsArguments || source.includes("[native code]");
 }
 
 // call runs a handler of any kind: one that returns a promise, calls back, or returns its result.
