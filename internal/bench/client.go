@@ -204,14 +204,14 @@ func request(ctx context.Context, hc *http.Client, method, url, token string, bo
 	b, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode >= 300 {
 		err = fmt.Errorf("%s %s: %s: %s", method, url, resp.Status, clip(string(b)))
-		if resp.StatusCode == http.StatusServiceUnavailable {
+		if resp.StatusCode == http.StatusServiceUnavailable || resp.StatusCode == http.StatusGatewayTimeout {
 			err = unavailableError{err}
 		}
 	}
 	return b, err
 }
 
-// unavailableError is a response with status 503, after which a retry may succeed.
+// unavailableError is a response with status 503 or 504, after which a retry may succeed.
 type unavailableError struct{ error }
 
 func clip(s string) string {
