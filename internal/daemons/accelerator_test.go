@@ -38,6 +38,20 @@ func TestGVisorExcludesAnAccelerator(t *testing.T) {
 	}
 }
 
+func TestGVisorForbidsFunctionsWithoutIsolation(t *testing.T) {
+	c := DefaultNodeConfig()
+	c.MinIsolation = api.IsolationProcess
+	fn := &api.Function{Runtime: api.RuntimeProcess}
+	fn.Isolation = api.IsolationProcess
+	if why := c.restrictions().Forbids(fn); why != "" {
+		t.Errorf("without gVisor: %s", why)
+	}
+	c.GVisor = "runsc"
+	if c.restrictions().Forbids(fn) == "" {
+		t.Error("a node with gVisor admits the function")
+	}
+}
+
 func TestAcceleratorFilesReachTheRuntime(t *testing.T) {
 	c := DefaultNodeConfig()
 	c.AcceleratorFiles = []string{"libcuda.so.1"}

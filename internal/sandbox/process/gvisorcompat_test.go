@@ -45,6 +45,7 @@ func inGVisor(t testing.TB, change ...func(*process.Config)) *process.Runtime {
 func TestCompatGVisorConformance(t *testing.T) {
 	sandboxtest.Run(t, func(t *testing.T) sandboxtest.Env {
 		fn := sandboxtest.Function(t, api.RuntimeProcess, built.guest)
+		fn.Isolated = true
 		return sandboxtest.Env{Runtime: inGVisor(t), Function: fn, Artifact: built.guest}
 	})
 }
@@ -54,23 +55,27 @@ func TestCompatGVisorIsProbed(t *testing.T) {
 	rejectsGVisor(t, "true", false, "runsc")
 }
 
-func TestCompatGVisorRunsEveryFunction(t *testing.T) {
+func TestCompatGVisorRunsNoFunctionOutsideOfIt(t *testing.T) {
 	r := inGVisor(t)
 	for name, change := range map[string]func(*api.Function){
-		"default":           func(*api.Function) {},
-		"old version":       func(fn *api.Function) { fn.Isolated, fn.HoldMemory = false, false },
-		"isolation process": func(fn *api.Function) { fn.Isolation = api.IsolationProcess },
-		"host network":      func(fn *api.Function) { fn.Isolation, fn.Network = api.IsolationProcess, api.NetworkHost },
-		"no network":        func(fn *api.Function) { fn.Network = api.NetworkNone },
+		"default":      func(*api.Function) {},
+		"host network": func(fn *api.Function) { fn.Network = api.NetworkHost },
+		"no network":   func(fn *api.Function) { fn.Network = api.NetworkNone },
 	} {
 		if out := prints(t, r, "dmesg | grep -c 'Starting gVisor'", change); out != "1\n" {
 			t.Errorf("%s: %q", name, out)
 		}
 	}
-	fn, file := shellScript(t, "")
-	fn.Needs.Accelerator = "gpu"
-	if _, err := r.Start(t.Context(), fn, file, nil); !errors.Is(err, api.ErrUnavailable) {
-		t.Errorf("with an accelerator: %v", err)
+	for name, change := range map[string]func(*api.Function){
+		"old version":       func(fn *api.Function) { fn.Isolated = false },
+		"isolation process": func(fn *api.Function) { fn.Isolation = api.IsolationProcess },
+		"accelerator":       func(fn *api.Function) { fn.Needs.Accelerator = "gpu" },
+	} {
+		fn, file := shellScript(t, "")
+		change(fn)
+		if _, err := r.Start(t.Context(), fn, file, nil); !errors.Is(err, api.ErrUnavailable) {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 
@@ -129,6 +134,7 @@ func TestCompatGVisorSIGTERM(t *testing.T) {
 func TestCompatGVisorMemory(t *testing.T) {
 	fn := sandboxtest.Function(t, api.RuntimeProcess, built.steps)
 	fn.MemoryMB, fn.HoldMemory = 128, true
+	fn.Isolated = true
 	s := started(t, inGVisor(t), fn, built.steps)
 	if res, err := do(t, s, "child:take:100,exit:0 answer:1"); err != nil || string(res.Payload) != "1" {
 		t.Fatalf("below its limit: %+v, %v", res, err)

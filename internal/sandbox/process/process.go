@@ -13,7 +13,7 @@
 // write to their inputs (hard links to the node's copies). They also use the node's network, while isolated functions
 // have a private one: see package outbound.
 //
-// With Config.GVisor, isolated functions run in gVisor inside their namespaces.
+// With Config.GVisor, functions run in gVisor inside their namespaces, and those without isolation do not start.
 //
 // The memory of functions with HoldMemory is limited: by cgroups where the node may create them, and otherwise by
 // polling their processes a few times a second.
@@ -258,6 +258,9 @@ func (r *Runtime) Start(ctx context.Context, fn *api.Function, artifact string,
 // StartWith is Start with links. Only a private network has a proxy for an S3 store.
 func (r *Runtime) StartWith(ctx context.Context, fn *api.Function, artifact string, out sandbox.Output,
 	links sandbox.Links) (sandbox.Sandbox, error) {
+	if r.gvisor != nil && !r.isolation.isolates(fn) { // it would run outside of gVisor
+		return nil, fmt.Errorf("%w: this node runs functions in gVisor, which needs isolation", api.ErrUnavailable)
+	}
 	p, err := r.open(ctx, fn, artifact)
 	if err != nil {
 		return nil, fmt.Errorf("process prepare %s: %w", fn.Key(), err)
