@@ -24,11 +24,13 @@ func expectScript(t *testing.T, p *browsertest.Page, script, want string) {
 	}
 }
 
-// Django checks the form's origin and two cookies, and redirects. The session is in a node's copy of the database.
+// Django checks the form's origin and two cookies, and redirects. The session is in a node's copy of the database,
+// which only the variable of "rubato dev" allows.
 func TestCompatDjangoAdmin(t *testing.T) {
 	t.Parallel()
 	browser := browsertest.Start(t)
-	url := deployProject(t, "admin", filepath.Join(pythonProjects(t), "django"), "--single-server")
+	url := deployProject(t, "admin", filepath.Join(pythonProjects(t), "django"), "--single-server",
+		"--env", "RUBATO_DEV=1")
 	p := browser.Open(url+"admin/", "")
 	expectScript(t, p, `return location.pathname + location.search`, "/admin/login/?next=/admin/")
 	p.Navigate(`const form = document.forms["login-form"];
