@@ -46,7 +46,7 @@ measure() {
 }
 
 measure edge bin/rubato bench edge --seed 11 --seeds 2
-measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s --seed 161 --seeds 3
+measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s --seeds 3
 measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 161 --seeds 5 \
 	--chart "$root/docs/pictures/proxies.svg"
 measure failing-replica bin/rubato bench proxies --only failing --seed 161
@@ -73,7 +73,7 @@ for scene in models bursts unequal hot leave; do
 	measure "peers-$scene" make -s bench-peers PEERS_FLAGS="--scenes $scene --seeds 161 162 163"
 done
 
-real=(bin/rubato bench real --state "$results/testbed" --redo-invalid --seed 171 --rival-seeds 5)
+real=(bin/rubato bench real --state "$results/testbed" --redo-invalid --seed 71 --rival-seeds 5)
 slow_node=("${real[@]}" --scenes slow-node --seeds 3 --policies "rubato,averages,least-loaded")
 measure slow-node-60s "${slow_node[@]}"
 measure slow-node-15s "${slow_node[@]}" --duration 20s # the fault takes three quarters of it
