@@ -221,6 +221,19 @@ func TestHandlerWithoutACallbackRespondsBesideAnOpenTimer(t *testing.T) {
 	}
 }
 
+func TestHandlerFindsItsCallbackInArguments(t *testing.T) {
+	t.Parallel()
+	for _, callback := range []string{"arguments[2]", "[...arguments][2]"} {
+		fn, file := source(t, "nodejs", "index.handler", map[string]string{
+			"index.js": "exports.handler = function () { setTimeout(" + callback + ", 1, null, 2); return 1; };",
+		})
+		res, err := do(t, started(t, newRuntime(t, nil), fn, file), "{}")
+		if err != nil || string(res.Payload) != "2" {
+			t.Errorf("%s: %q, %v, want the callback's 2", callback, res.Payload, err)
+		}
+	}
+}
+
 func TestContextHasTheTrace(t *testing.T) {
 	t.Parallel()
 	for interpreter, of := range map[string]map[string]string{
