@@ -15,7 +15,7 @@ const UnisolatedFix = "Redeploy the function. Move aliases to the new version, a
 const (
 	floorRule  = "nodes reject it unless their min_isolation is process"
 	lowerFloor = " If it needs its node's files, set min_isolation to process on nodes that are reserved for " +
-		"trusted tenants."
+		"trusted tenants, and have no gVisor."
 )
 
 // isolation reports the versions that run without isolation in a zone, and the nodes that allow that.
