@@ -52,7 +52,7 @@ measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 
 measure failing-replica bin/rubato bench proxies --only failing --seed 161
 measure overload bin/rubato bench proxies --only spike --seed 161 --seeds 3
 measure random-zones make -s random-zones MEASURE=1 ZONES=93501-93700
-measure random-zones-servers make -s random-zones MEASURE=1 ZONES=7017,7300,7380,7385 # the worst known losses
+measure random-zones-servers make -s random-zones MEASURE=1 ZONES=1174,7017,7300,7385 # losses on other seeds
 measure random-fleets make -s random-fleets MEASURE=1 SEEDS=830001-830100
 measure random-fleets-long make -s random-fleets MEASURE=1 SEEDS=830001-830040 LENGTH=4
 measure random-fleets-small make -s random-fleets MEASURE=1 FAMILY=small-sites SEEDS=830001-830060
