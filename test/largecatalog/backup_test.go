@@ -55,7 +55,8 @@ func (r *run) restore() {
 	r.shutDown()
 	r.cluster = newCluster(r.t, r.provider, r.program)
 	r.startAll()
-	result := r.rubato("restore", r.backupFile, "--nats", r.servers.NATS, "--hub-key", r.data("hub.key"), "-o", "json")
+	result := r.rubato("restore", r.backupFile, "--sources", "--nats", r.servers.NATS, "--hub-key", r.data("hub.key"),
+		"-o", "json")
 	must(r.t, result.err)
 	r.elapsed("restore", result.took)
 	r.bytes("restore: peak RSS of the command", result.peakRSS)
