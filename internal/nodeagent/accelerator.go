@@ -17,6 +17,14 @@ var (
 		`misaligned address|unspecified launch failure)`)
 )
 
+// failedWith reports whether the function has failed with this message, in its error or in a start's last output.
+func (ev *Event) failedWith(message *regexp.Regexp) bool {
+	if ev.Code != api.CodeFunction {
+		return false
+	}
+	return message.MatchString(ev.Err) || message.Match(ev.Result)
+}
+
 // gpuEvictionPause is how long a function evicts nothing more if it has not started since its last eviction. Otherwise
 // a model that never fits would empty the GPU with each call.
 const gpuEvictionPause = 10 * time.Minute
@@ -31,8 +39,8 @@ func (all gpuEvictions) expire(now time.Time) {
 
 // gpuVictim returns the sandbox to evict so that the failed start of sb can be retried, or nil. Only a waiting call or
 // the check of a deployment is worth an eviction, and no other prewarm.
-func (n *Node) gpuVictim(now time.Time, sb *sandboxState, failure string) *sandboxState {
-	if sb.gpuOwner == "" || sb.starting == nil || !cudaOutOfMemory.MatchString(failure) {
+func (n *Node) gpuVictim(now time.Time, sb *sandboxState, ev *Event) *sandboxState {
+	if sb.gpuOwner == "" || sb.starting == nil || !ev.failedWith(cudaOutOfMemory) {
 		return nil
 	}
 	_, paused := n.gpuEvictions[sb.starting.Fingerprint()]
@@ -45,8 +53,8 @@ func (n *Node) gpuVictim(now time.Time, sb *sandboxState, failure string) *sandb
 	}
 	candidates := slices.DeleteFunc(slices.Clone(n.pool.all), func(s *sandboxState) bool {
 		isInUse := now.Sub(s.idleAt) < minIdleToRelieve || now.Before(s.worksUntil)
-		isPinned := (s.minWarm || s.single) && s.gpuOwner != sb.gpuOwner
-		return s.gpuOwner == "" || isInUse || isPinned
+		isPinned := s.minWarm && s.gpuOwner != sb.gpuOwner
+		return s.gpuOwner == "" || s.single || isInUse || isPinned
 	})
 	return longestIdle(candidates, nil)
 }
@@ -68,9 +76,9 @@ func (n *Node) restartInPlaceOf(now time.Time, sb, victim *sandboxState, out []A
 
 // drainAfterCUDAError replaces a sandbox that can no longer use its GPU. Such a sandbox is as lost as a crashed one, so
 // the limits on replacements do not apply.
-func (s *sandboxState) drainAfterCUDAError(code api.Code, failure string) {
+func (s *sandboxState) drainAfterCUDAError(ev *Event) {
 	isExempt := s.gpuOwner == "" || s.single || s.health.exempt
-	if !isExempt && code == api.CodeFunction && cudaStickyError.MatchString(failure) {
+	if !isExempt && ev.failedWith(cudaStickyError) {
 		s.health.draining = true
 	}
 }

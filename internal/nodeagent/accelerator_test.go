@@ -11,7 +11,7 @@ import (
 	"github.com/rubato-faas/rubato/api/wire"
 )
 
-const gpuFull = "the function did not start: function crashed: OutOfMemoryError: CUDA out of memory. Tried to allocate"
+const gpuFull = "torch.OutOfMemoryError: CUDA out of memory. Tried to allocate 40.00 GiB."
 
 func onGPU(m *wire.Run) { m.Fn.Needs.Accelerator = "gpu" }
 
@@ -51,7 +51,8 @@ func (b *gpuBed) call(fn, failure string, needed int, change ...func(*wire.Run))
 	for start := b.find(ActStart); start != nil; start = b.find(ActStart) {
 		ev := Event{Kind: EvStarted, Sandbox: start.Sandbox}
 		if len(evicted) < needed {
-			ev.Err, ev.Outcome, ev.Code = failure, api.OutcomeCrash, api.CodeFunction
+			ev.Err, ev.Outcome, ev.Code = "exit status 1", api.OutcomeCrash, api.CodeFunction
+			ev.Result = []byte(failure)
 		}
 		for _, a := range b.step(ev) {
 			i := slices.IndexFunc(before, func(s *sandboxState) bool { return s.id == a.Sandbox })
@@ -77,6 +78,7 @@ func TestAFullGPUEvictsOnlyWhatTheStartNeeds(t *testing.T) {
 
 func TestWhichFailedStartsEvict(t *testing.T) {
 	unchanged := func(*wire.Run) {}
+	single := func(m *wire.Run) { m.Fn.SingleServer = true }
 	minWarm := func(m *wire.Run) { m.Fn.MinWarm = 1 }
 	for name, c := range map[string]struct {
 		fn, failure      string
@@ -90,7 +92,7 @@ func TestWhichFailedStartsEvict(t *testing.T) {
 		"a deployment":      {"f", gpuFull, unchanged, func(m *wire.Run) { m.Prewarm, m.Staged = true, true }, "a"},
 		"others' min-warm":  {"f", gpuFull, minWarm, unchanged, ""},
 		"its own min-warm":  {"b", gpuFull, minWarm, func(m *wire.Run) { m.Fn.Version++ }, "b"},
-		"a single server":   {"f", gpuFull, func(m *wire.Run) { m.Fn.SingleServer = true }, unchanged, ""},
+		"its single server": {"b", gpuFull, single, func(m *wire.Run) { m.Fn.Version++ }, ""},
 	} {
 		evicted, done := newGPUBed(t, c.neighbor).call(c.fn, c.failure, 1, c.change)
 		hasStarted := done.Outcome == api.OutcomeOK
@@ -103,7 +105,7 @@ func TestWhichFailedStartsEvict(t *testing.T) {
 func TestAModelThatNeverFitsDoesNotKeepEvicting(t *testing.T) {
 	b := newGPUBed(t)
 	b.call("a", "", 0) // it is in use
-	if evicted, c := b.call("f", gpuFull, 9); evicted != "b" || c.Message != gpuFull || c.SlotsInUse != 0 {
+	if evicted, c := b.call("f", gpuFull, 9); evicted != "b" || c.Outcome != api.OutcomeCrash || c.SlotsInUse != 0 {
 		t.Fatalf("evicted %q; completion %+v", evicted, c)
 	}
 	b.now = b.now.Add(time.Minute)
@@ -140,7 +142,7 @@ func TestAStickyCUDAErrorReplacesTheSandboxEachTime(t *testing.T) {
 		b.run("first", "f", b.change)
 		b.finish("first", b.up("f"))
 		for range 2 {
-			failed := b.call(Event{Outcome: api.OutcomeFunctionError, Code: api.CodeFunction, Err: c.message})
+			failed := b.call(Event{Outcome: api.OutcomeFunctionError, Code: api.CodeFunction, Result: []byte(c.message)})
 			if replaced := b.call(Event{}) != failed; replaced != c.replaced {
 				t.Errorf("%s: replaced: %v", name, replaced)
 			}
