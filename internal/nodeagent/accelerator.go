@@ -17,37 +17,103 @@ var (
 		`misaligned address|unspecified launch failure)`)
 )
 
+// maxErrorScan is how much of a handler's error is searched for those messages, since that delays the node's loop.
+const maxErrorScan = 4 << 10
+
 // failedWith reports whether the function has failed with this message, in its error or in a start's last output.
 func (ev *Event) failedWith(message *regexp.Regexp) bool {
 	if ev.Code != api.CodeFunction {
 		return false
 	}
-	return message.MatchString(ev.Err) || message.Match(ev.Result)
+	result := ev.Result
+	if ev.Kind == EvExecuted {
+		result = result[:min(len(result), maxErrorScan)]
+	}
+	return message.MatchString(ev.Err) || message.Match(result)
 }
 
-// gpuEvictionPause is how long a function evicts nothing more if it has not started since its last eviction. Otherwise
-// a model that never fits would empty the GPU with each call.
-const gpuEvictionPause = 10 * time.Minute
+// A function that has not started since its last eviction pauses its evictions. Otherwise a model that never fits would
+// empty the GPU with each call. The first pause is short, since another start may just have taken the freed memory.
+// Each further one is four times as long.
+const minGPUPause, maxGPUPause = 10 * time.Second, 10 * time.Minute
 
 // gpuEvictions has the last eviction by each function that has not started since, by its fingerprint. So a changed
 // function may evict at once.
-type gpuEvictions map[uint64]time.Time
+type gpuEvictions map[uint64]gpuEviction
 
-func (all gpuEvictions) expire(now time.Time) {
-	maps.DeleteFunc(all, func(_ uint64, at time.Time) bool { return now.Sub(at) >= gpuEvictionPause })
+type gpuEviction struct {
+	at    time.Time
+	pause time.Duration
 }
 
-// gpuVictim returns the sandbox to evict so that the failed start of sb can be retried, or nil. Only a waiting call or
-// the check of a deployment is worth an eviction, and no other prewarm.
-func (n *Node) gpuVictim(now time.Time, sb *sandboxState, ev *Event) *sandboxState {
-	if sb.gpuOwner == "" || sb.starting == nil || !ev.failedWith(cudaOutOfMemory) {
-		return nil
+func (all gpuEvictions) expire(now time.Time) {
+	maps.DeleteFunc(all, func(_ uint64, e gpuEviction) bool { return now.Sub(e.at) >= 2*maxGPUPause })
+}
+
+// startedOnFullGPU handles a start that has run out of GPU memory.
+func (n *Node) startedOnFullGPU(now time.Time, sb *sandboxState, ev *Event, out []Action) []Action {
+	runs := slices.Clone(sb.runs)
+	if n.hasOtherSandbox(sb.fnKey, sb) { // a further copy is worth no eviction, and the version is not broken
+		out = n.dropSandbox(sb, out)
+		for _, r := range runs {
+			switch {
+			case r.m.Prewarm:
+				out = n.end(now, r, ev.Outcome, ev.Code, ev.Err, out)
+			case r.phase == phaseStart: // the others get a sandbox when they have their inputs
+				r.phase = phaseQueued
+			}
+		}
+		return n.report(out)
 	}
-	_, paused := n.gpuEvictions[sb.starting.Fingerprint()]
-	mayEvict := func(r *run) bool {
-		isAwaited := !r.m.Prewarm || r.m.Staged
-		return isAwaited && (!paused || r.evicted)
+	if victim := n.gpuVictim(now, sb); victim != nil {
+		return n.restartInPlaceOf(now, sb, victim, out)
 	}
+	if slices.ContainsFunc(runs, (*run).isAwaited) { // otherwise each queued call would repeat this start
+		for _, r := range n.order {
+			if r.phase == phaseQueued && r.fnKey == sb.fnKey {
+				runs = append(runs, r)
+			}
+		}
+	}
+	return n.startFailed(now, sb, runs, ev, out)
+}
+
+// hasOtherSandbox reports whether a version has a sandbox besides except, which is starting or will take further calls.
+func (n *Node) hasOtherSandbox(fnKey string, except *sandboxState) bool {
+	return slices.ContainsFunc(n.pool.byFunction[fnKey], func(s *sandboxState) bool {
+		return s != except && s.begun && !s.health.draining && !s.discard
+	})
+}
+
+// resumeQueued gives free sandboxes to the calls in phaseQueued, oldest first. If a version has lost all its sandboxes,
+// its oldest call starts one.
+func (n *Node) resumeQueued(now time.Time, out []Action) []Action {
+	isQueued := func(r *run) bool { return r.phase == phaseQueued }
+	if n.cfg.Accelerator == "" || !slices.ContainsFunc(n.order, isQueued) {
+		return out
+	}
+	for _, r := range slices.Clone(n.order) {
+		if !isQueued(r) {
+			continue
+		}
+		if n.warmFor(r) != nil || !n.hasOtherSandbox(r.fnKey, nil) {
+			r.phase = phaseStart
+			out = n.report(n.reclaim(now, r, out))
+		}
+	}
+	return out
+}
+
+// isAwaited reports whether r is a call or the check of a deployment, and no other prewarm.
+func (r *run) isAwaited() bool {
+	return !r.m.Prewarm || r.m.Staged
+}
+
+// gpuVictim returns the sandbox to evict so that the failed start of sb can be retried, or nil.
+func (n *Node) gpuVictim(now time.Time, sb *sandboxState) *sandboxState {
+	last := n.gpuEvictions[sb.starting.Fingerprint()]
+	isPaused := now.Sub(last.at) < last.pause
+	mayEvict := func(r *run) bool { return r.isAwaited() && (!isPaused || r.evicted) }
 	if !slices.ContainsFunc(sb.runs, mayEvict) {
 		return nil
 	}
@@ -61,8 +127,13 @@ func (n *Node) gpuVictim(now time.Time, sb *sandboxState, ev *Event) *sandboxSta
 
 // restartInPlaceOf evicts victim, and finds new sandboxes for the calls of sb, whose start has failed.
 func (n *Node) restartInPlaceOf(now time.Time, sb, victim *sandboxState, out []Action) []Action {
-	n.gpuEvictions[sb.starting.Fingerprint()] = now
 	runs := slices.Clone(sb.runs)
+	fingerprint := sb.starting.Fingerprint()
+	pause := n.gpuEvictions[fingerprint].pause
+	if !slices.ContainsFunc(runs, func(r *run) bool { return r.evicted }) {
+		pause = min(max(4*pause, minGPUPause), maxGPUPause)
+	}
+	n.gpuEvictions[fingerprint] = gpuEviction{now, pause}
 	out = n.evict(victim, out)
 	out = n.dropSandbox(sb, out)
 	for _, r := range runs {

@@ -108,15 +108,91 @@ func TestAModelThatNeverFitsDoesNotKeepEvicting(t *testing.T) {
 	if evicted, c := b.call("f", gpuFull, 9); evicted != "b" || c.Outcome != api.OutcomeCrash || c.SlotsInUse != 0 {
 		t.Fatalf("evicted %q; completion %+v", evicted, c)
 	}
-	b.now = b.now.Add(time.Minute)
-	b.step(Event{Kind: EvTick})
-	if evicted, _ := b.call("f", gpuFull, 9); evicted != "" {
-		t.Fatalf("evicted %q during the pause", evicted)
+	for _, pause := range []time.Duration{10, 40, 160, 600, 600} {
+		evictedAt := b.now
+		b.call("b", "", 0)
+		b.call("a", "", 0, func(m *wire.Run) { m.Fn.MinWarm = 1 })
+		b.now = evictedAt.Add((pause - 1) * time.Second)
+		b.step(Event{Kind: EvTick})
+		if evicted, _ := b.call("f", gpuFull, 9); evicted != "" {
+			t.Fatalf("evicted %q during the pause of %d s", evicted, pause)
+		}
+		b.now = b.now.Add(maxBackoff)
+		if evicted, _ := b.call("f", gpuFull, 9); evicted != "b" {
+			t.Fatalf("evicted %q after the pause of %d s", evicted, pause)
+		}
 	}
-	b.now = b.now.Add(gpuEvictionPause)
-	b.step(Event{Kind: EvTick})
-	if evicted, _ := b.call("f", gpuFull, 1); evicted != "a" || len(b.n.gpuEvictions) != 0 {
-		t.Errorf("evicted %q after the pause; pauses after a start: %v", evicted, b.n.gpuEvictions)
+	b.now = b.now.Add(maxBackoff)
+	if b.call("f", "", 0); len(b.n.gpuEvictions) != 0 {
+		t.Errorf("pauses after a start: %v", b.n.gpuEvictions)
+	}
+}
+
+// failStart fails the start of a call's sandbox on a full GPU.
+func (b *gpuBed) failStart(id string) {
+	b.step(Event{
+		Kind: EvStarted, Sandbox: b.n.runs[id].sb.id, Err: gpuFull, Outcome: api.OutcomeCrash, Code: api.CodeFunction,
+	})
+}
+
+func TestACallWaitsForItsBusySandboxIfNoOtherFits(t *testing.T) {
+	b := newGPUBed(t)
+	b.run("1", "b", onGPU)
+	busy := b.want(ActExec).Sandbox
+	b.run("2", "b", onGPU)
+	b.failStart("2")
+	if b.find(ActComplete) != nil || b.find(ActStart) != nil || len(b.n.pool.all) != 3 || len(b.n.failures) != 0 {
+		t.Fatalf("the call does not wait; %d sandboxes, failures %v", len(b.n.pool.all), b.n.failures)
+	}
+	b.finish("1", busy)
+	if exec := b.want(ActExec); exec.ID != "2" || exec.Sandbox != busy {
+		t.Fatalf("%v", exec)
+	}
+	if c := b.finish("2", busy); c.Outcome != api.OutcomeOK || c.SlotsInUse != 0 {
+		t.Errorf("completion %+v", c)
+	}
+}
+
+func TestAQueuedCallStartsASandboxWhenTheBusyOneCrashes(t *testing.T) {
+	b := newGPUBed(t)
+	b.run("1", "b", onGPU)
+	busy := b.want(ActExec).Sandbox
+	b.run("2", "b", onGPU)
+	b.failStart("2")
+	b.step(Event{Kind: EvExecuted, ID: "1", Sandbox: busy, Broken: true, Outcome: api.OutcomeCrash})
+	if start := b.want(ActStart); start.Run.Call.ID != "2" {
+		t.Errorf("%v", start)
+	}
+}
+
+func TestABurstOnAFullGPUEvictsForOneCopy(t *testing.T) {
+	for _, fits := range []bool{true, false} {
+		b := newGPUBed(t)
+		b.call("f", "no module", 9) // prepares its artifact
+		b.call("b", "", 0)          // it is in use
+		b.run("x", "f", onGPU)
+		b.run("y", "f", onGPU)
+		b.failStart("x")
+		if b.find(ActStart) != nil {
+			t.Fatal("restarted while another copy starts")
+		}
+		b.failStart("y")
+		start := *b.want(ActStart)
+		if !start.AfterEviction || len(b.n.pool.all) != 3 {
+			t.Fatalf("%+v with %d sandboxes", start, len(b.n.pool.all))
+		}
+		if fits {
+			b.step(Event{Kind: EvStarted, Sandbox: start.Sandbox})
+			b.finish("y", start.Sandbox)
+			if c := b.finish("x", start.Sandbox); c.Outcome != api.OutcomeOK {
+				t.Errorf("completion %+v", c)
+			}
+		} else {
+			b.failStart("y")
+		}
+		if len(b.n.order) != 0 {
+			t.Errorf("fits: %v; %d calls are left", fits, len(b.n.order))
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/rubato-faas/rubato/api"
@@ -34,6 +35,7 @@ type sandboxes struct {
 	boxes     map[uint64]*box
 	cancels   map[string]context.CancelCauseFunc // of running calls, by ID
 	lastClose time.Time                          // the latest time that close was given
+	gpuExits  []<-chan struct{}                  // of the boxes on the GPU that are exiting
 }
 
 // box is a sandbox, as the shell sees it.
@@ -41,7 +43,8 @@ type box struct {
 	sb        sandbox.Sandbox // set once, before the first call
 	arn       string          // of its function
 	function  string          // its Function.ID
-	closed    bool            // closed before it had started
+	onGPU     bool
+	closed    bool // closed before it had started
 	output    *boxOutput
 	readiness *readiness // after its last result; nil if there was none, or if the sandbox cannot tell
 	mask      mask
@@ -69,14 +72,23 @@ func (s *sandboxes) prepare(ctx context.Context, fn *api.Function) error {
 }
 
 // start starts a sandbox in the background. The box exists at once, so that the sandbox can be closed meanwhile.
-// Call it on the loop.
-func (s *sandboxes) start(id uint64, run *wire.Run) {
+// For afterEviction, see nodeagent.Action. Call it on the loop.
+func (s *sandboxes) start(id uint64, run *wire.Run, afterEviction bool) {
 	fn := &run.Fn
 	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name), mask: newMask(run.Secrets), caller: s.nested.newCaller(id, run)}
 	b.function = fn.ID()
 	b.output = s.newOutput(id, fn, b.mask)
+	b.onGPU = fn.Needs.Accelerator != ""
 	s.boxes[id] = b
+	var exits []<-chan struct{}
+	if afterEviction {
+		s.log.Info("idle sandbox evicted for GPU memory", "starting", b.function)
+		exits = slices.Clone(s.gpuExits)
+	}
 	s.loop.tasks.Go(func() {
+		for _, exited := range exits {
+			<-exited
+		}
 		sb, err := s.launch(run, b, b.output.print)
 		ev := nodeagent.Event{Kind: nodeagent.EvStarted, Sandbox: id}
 		if m, ok := sb.(sandbox.Metered); ok && err == nil {
@@ -158,7 +170,13 @@ func (s *sandboxes) close(id uint64, at time.Time) {
 		if at.After(s.lastClose) {
 			s.lastClose = at
 		}
+		exited := make(chan struct{})
+		freesGPUNow := b.onGPU && !at.After(time.Now())
+		if freesGPUNow {
+			s.gpuExits = append(slices.DeleteFunc(s.gpuExits, isClosed), exited)
+		}
 		s.loop.tasks.Go(func() {
+			defer close(exited)
 			tasks.Sleep(s.loop.ctx, time.Until(at))
 			s.terminate(b, b.sb)
 		})
