@@ -52,22 +52,20 @@ func (all gpuEvictions) expire(now time.Time) {
 
 // startedOnFullGPU handles a start that has run out of GPU memory.
 func (n *Node) startedOnFullGPU(now time.Time, sb *sandboxState, ev *Event, out []Action) []Action {
-	runs := slices.Clone(sb.runs)
-	if n.hasOtherSandbox(sb.fnKey, sb) { // a further copy is worth no eviction, and the version is not broken
-		out = n.dropSandbox(sb, out)
-		for _, r := range runs {
-			switch {
-			case r.m.Prewarm:
-				out = n.end(now, r, ev.Outcome, ev.Code, ev.Err, out)
-			case r.phase == phaseStart: // the others get a sandbox when they have their inputs
-				r.phase = phaseQueued
-			}
-		}
-		return n.report(out)
+	copies := slices.DeleteFunc(n.serving(sb.fnKey), func(s *sandboxState) bool { return s == sb })
+	// Later starts would probably fail too, and under a steady load there is always one.
+	isAhead := func(s *sandboxState) bool { return s.up || s.id < sb.id || slices.ContainsFunc(s.runs, hasEvicted) }
+	if slices.ContainsFunc(copies, isAhead) { // a further copy is worth no eviction, and the version is not broken
+		return n.queueCalls(now, sb, ev, out)
 	}
 	if victim := n.gpuVictim(now, sb); victim != nil {
 		return n.restartInPlaceOf(now, sb, victim, out)
 	}
+	if len(copies) > 0 { // one of them may have got the memory, and otherwise the backoff stops further ones
+		n.failures.add(now, sb.starting, ev.Outcome, ev.Code, ev.Err)
+		return n.queueCalls(now, sb, ev, out)
+	}
+	runs := slices.Clone(sb.runs)
 	if slices.ContainsFunc(runs, (*run).isAwaited) { // otherwise each queued call would repeat this start
 		for _, r := range n.order {
 			if r.phase == phaseQueued && r.fnKey == sb.fnKey {
@@ -78,15 +76,32 @@ func (n *Node) startedOnFullGPU(now time.Time, sb *sandboxState, ev *Event, out 
 	return n.startFailed(now, sb, runs, ev, out)
 }
 
-// hasOtherSandbox reports whether a version has a sandbox besides except, which is starting or will take further calls.
-func (n *Node) hasOtherSandbox(fnKey string, except *sandboxState) bool {
-	return slices.ContainsFunc(n.pool.byFunction[fnKey], func(s *sandboxState) bool {
-		return s != except && s.begun && !s.health.draining && !s.discard
+// serving returns the sandboxes of a version that are starting, or will take further calls.
+func (n *Node) serving(fnKey string) []*sandboxState {
+	return slices.DeleteFunc(slices.Clone(n.pool.byFunction[fnKey]), func(s *sandboxState) bool {
+		return !s.begun || s.health.draining || s.discard
 	})
 }
 
-// resumeQueued gives free sandboxes to the calls in phaseQueued, oldest first. If a version has lost all its sandboxes,
-// its oldest call starts one.
+// queueCalls lets the calls of sb, whose start has failed, wait for another sandbox. They lend their slots meanwhile.
+func (n *Node) queueCalls(now time.Time, sb *sandboxState, ev *Event, out []Action) []Action {
+	runs := slices.Clone(sb.runs)
+	out = n.dropSandbox(sb, out)
+	for _, r := range runs {
+		switch {
+		case r.m.Prewarm:
+			out = n.end(now, r, ev.Outcome, ev.Code, ev.Err, out)
+		case r.phase == phaseStart: // the others get a sandbox when they have their inputs
+			r.phase = phaseQueued
+			r.lent = true
+			r.gpuFull = true
+		}
+	}
+	return n.report(out)
+}
+
+// resumeQueued gives free sandboxes to the queued calls, oldest first. If a version has lost all its sandboxes, its
+// oldest call starts one. A call takes its slot back even if the node is full, as after a nested call.
 func (n *Node) resumeQueued(now time.Time, out []Action) []Action {
 	isQueued := func(r *run) bool { return r.phase == phaseQueued }
 	if n.cfg.Accelerator == "" || !slices.ContainsFunc(n.order, isQueued) {
@@ -96,13 +111,16 @@ func (n *Node) resumeQueued(now time.Time, out []Action) []Action {
 		if !isQueued(r) {
 			continue
 		}
-		if n.warmFor(r) != nil || !n.hasOtherSandbox(r.fnKey, nil) {
+		if n.warmFor(r) != nil || len(n.serving(r.fnKey)) == 0 {
 			r.phase = phaseStart
-			out = n.report(n.reclaim(now, r, out))
+			r.lent = false
+			out = n.report(n.claimAgain(now, r, out))
 		}
 	}
 	return out
 }
+
+func hasEvicted(r *run) bool { return r.evicted }
 
 // isAwaited reports whether r is a call or the check of a deployment, and no other prewarm.
 func (r *run) isAwaited() bool {
@@ -130,7 +148,7 @@ func (n *Node) restartInPlaceOf(now time.Time, sb, victim *sandboxState, out []A
 	runs := slices.Clone(sb.runs)
 	fingerprint := sb.starting.Fingerprint()
 	pause := n.gpuEvictions[fingerprint].pause
-	if !slices.ContainsFunc(runs, func(r *run) bool { return r.evicted }) {
+	if !slices.ContainsFunc(runs, hasEvicted) {
 		pause = min(max(4*pause, minGPUPause), maxGPUPause)
 	}
 	n.gpuEvictions[fingerprint] = gpuEviction{now, pause}
@@ -138,6 +156,7 @@ func (n *Node) restartInPlaceOf(now time.Time, sb, victim *sandboxState, out []A
 	out = n.dropSandbox(sb, out)
 	for _, r := range runs {
 		r.evicted = true
+		r.gpuFull = true
 		if r.phase == phaseStart { // the others get a sandbox when they have their inputs
 			out = n.reclaim(now, r, out)
 		}

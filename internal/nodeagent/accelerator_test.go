@@ -22,7 +22,7 @@ type gpuBed struct {
 }
 
 func newGPUBed(t *testing.T, neighbor ...func(*wire.Run)) *gpuBed {
-	b := &gpuBed{bed: newBed(t, func(c *Config) { c.Accelerator, c.MemoryMB = "gpu-h200", 1000 })}
+	b := &gpuBed{bed: newBed(t, func(c *Config) { c.Accelerator, c.MemoryMB, c.Slots = "gpu-h200", 1000, 4 })}
 	b.run("c", "c")
 	b.finish("c", b.up("c"))
 	for _, fn := range []string{"a", "b"} {
@@ -144,6 +144,9 @@ func TestACallWaitsForItsBusySandboxIfNoOtherFits(t *testing.T) {
 	if b.find(ActComplete) != nil || b.find(ActStart) != nil || len(b.n.pool.all) != 3 || len(b.n.failures) != 0 {
 		t.Fatalf("the call does not wait; %d sandboxes, failures %v", len(b.n.pool.all), b.n.failures)
 	}
+	if held := b.n.held(b.n.runs["2"]); held != api.LentShare {
+		t.Errorf("the queued call holds %d thousandths of a slot", held)
+	}
 	b.finish("1", busy)
 	if exec := b.want(ActExec); exec.ID != "2" || exec.Sandbox != busy {
 		t.Fatalf("%v", exec)
@@ -160,7 +163,7 @@ func TestAQueuedCallStartsASandboxWhenTheBusyOneCrashes(t *testing.T) {
 	b.run("2", "b", onGPU)
 	b.failStart("2")
 	b.step(Event{Kind: EvExecuted, ID: "1", Sandbox: busy, Broken: true, Outcome: api.OutcomeCrash})
-	if start := b.want(ActStart); start.Run.Call.ID != "2" {
+	if start := b.want(ActStart); start.Run.Call.ID != "2" || !start.GPUFull {
 		t.Errorf("%v", start)
 	}
 }
@@ -172,23 +175,26 @@ func TestABurstOnAFullGPUEvictsForOneCopy(t *testing.T) {
 		b.call("b", "", 0)          // it is in use
 		b.run("x", "f", onGPU)
 		b.run("y", "f", onGPU)
-		b.failStart("x")
-		if b.find(ActStart) != nil {
-			t.Fatal("restarted while another copy starts")
-		}
+		b.run("z", "f", onGPU)
 		b.failStart("y")
+		if b.find(ActStart) != nil {
+			t.Fatal("restarted while an earlier copy starts")
+		}
+		b.failStart("x")
 		start := *b.want(ActStart)
-		if !start.AfterEviction || len(b.n.pool.all) != 3 {
+		b.failStart("z")
+		if !start.GPUFull || len(b.n.pool.all) != 3 {
 			t.Fatalf("%+v with %d sandboxes", start, len(b.n.pool.all))
 		}
 		if fits {
 			b.step(Event{Kind: EvStarted, Sandbox: start.Sandbox})
+			b.finish("x", start.Sandbox)
 			b.finish("y", start.Sandbox)
-			if c := b.finish("x", start.Sandbox); c.Outcome != api.OutcomeOK {
+			if c := b.finish("z", start.Sandbox); c.Outcome != api.OutcomeOK {
 				t.Errorf("completion %+v", c)
 			}
 		} else {
-			b.failStart("y")
+			b.failStart("x")
 		}
 		if len(b.n.order) != 0 {
 			t.Errorf("fits: %v; %d calls are left", fits, len(b.n.order))

@@ -72,8 +72,8 @@ func (s *sandboxes) prepare(ctx context.Context, fn *api.Function) error {
 }
 
 // start starts a sandbox in the background. The box exists at once, so that the sandbox can be closed meanwhile.
-// For afterEviction, see nodeagent.Action. Call it on the loop.
-func (s *sandboxes) start(id uint64, run *wire.Run, afterEviction bool) {
+// For gpuFull, see nodeagent.Action. Call it on the loop.
+func (s *sandboxes) start(id uint64, run *wire.Run, gpuFull bool) {
 	fn := &run.Fn
 	b := &box{arn: sandbox.ARN(fn.Tenant, fn.Name), mask: newMask(run.Secrets), caller: s.nested.newCaller(id, run)}
 	b.function = fn.ID()
@@ -81,8 +81,8 @@ func (s *sandboxes) start(id uint64, run *wire.Run, afterEviction bool) {
 	b.onGPU = fn.Needs.Accelerator != ""
 	s.boxes[id] = b
 	var exits []<-chan struct{}
-	if afterEviction {
-		s.log.Info("idle sandbox evicted for GPU memory", "starting", b.function)
+	if gpuFull {
+		s.log.Info("start retried on a full GPU", "function", b.function)
 		exits = slices.Clone(s.gpuExits)
 	}
 	s.loop.tasks.Go(func() {
