@@ -46,7 +46,7 @@ measure() {
 }
 
 measure edge bin/rubato bench edge --seed 11 --seeds 2
-measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s --seeds 3
+measure new-site bin/rubato bench edge --only late --warmup 60s --duration 50s --seed 161 --seeds 3
 measure proxies bin/rubato bench proxies --only routes,unequal,state,all --seed 161 --seeds 5 \
 	--chart "$root/docs/pictures/proxies.svg"
 measure failing-replica bin/rubato bench proxies --only failing --seed 161
@@ -80,9 +80,12 @@ measure slow-node-15s "${slow_node[@]}" --duration 20s # the fault takes three q
 
 # Every delay runs on all seeds. A single tuning seed can choose a poor delay by chance, which would flatter Rubato.
 rivals=(--policies "rubato,fixed-delay=200ms,fixed-delay=1s,fixed-delay=4s,ch-bl,metronome,least-loaded" --seeds 5)
-for scene in query input thumb pipeline infer mix burst burst-default deploy; do
+for scene in query input thumb pipeline infer mix burst deploy; do
 	measure "real-$scene" "${real[@]}" "${rivals[@]}" --scenes "$scene"
 done
+# Only the three best rivals of "burst" run here. "averages" shows what the forest adds.
+measure real-burst-default "${real[@]}" --seed 171 --seeds 5 --scenes burst-default \
+	--policies rubato,averages,fixed-delay=200ms,ch-bl,metronome
 
 if [ "${#selected[@]}" -eq 0 ]; then
 	echo "No measurement matches ${patterns[*]}. These exist: ${names[*]}" >&2
