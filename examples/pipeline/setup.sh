@@ -20,11 +20,20 @@ for step in parse anonymize report; do
 	mc admin config set local notify_webhook:$step endpoint="$gateway/v1/functions/$step/s3-events" \
 		auth_token="${RUBATO_TOKEN:-}" queue_dir="$queues"
 done
+mc mb --ignore-existing local/logs
 mc admin service restart local --json >/dev/null
-mc ready local
+
+# subscribe STEP PREFIX retries, since MinIO can still report that it is ready just before it restarts.
+subscribe() {
+	for _ in $(seq 30); do
+		mc ready local
+		mc event add --ignore-existing local/logs "arn:minio:sqs::$1:webhook" --event put --prefix "$2" && return
+		sleep 1
+	done
+	return 1
+}
 
 # Each step has a prefix, so that its output does not start it again.
-mc mb --ignore-existing local/logs
-mc event add --ignore-existing local/logs arn:minio:sqs::parse:webhook --event put --prefix incoming/
-mc event add --ignore-existing local/logs arn:minio:sqs::anonymize:webhook --event put --prefix parsed/
-mc event add --ignore-existing local/logs arn:minio:sqs::report:webhook --event put --prefix anonymous/
+subscribe parse incoming/
+subscribe anonymize parsed/
+subscribe report anonymous/
