@@ -52,7 +52,7 @@ func (all gpuEvictions) expire(now time.Time) {
 
 // startedOnFullGPU handles a start that has run out of GPU memory.
 func (n *Node) startedOnFullGPU(now time.Time, sb *sandboxState, ev *Event, out []Action) []Action {
-	copies := slices.DeleteFunc(n.serving(sb.fnKey), func(s *sandboxState) bool { return s == sb })
+	copies := slices.DeleteFunc(n.copies(sb.fnKey, sb.digest), func(s *sandboxState) bool { return s == sb })
 	// Later starts would probably fail too, and under a steady load there is always one.
 	isAhead := func(s *sandboxState) bool { return s.up || s.id < sb.id || slices.ContainsFunc(s.runs, hasEvicted) }
 	if slices.ContainsFunc(copies, isAhead) { // a further copy is worth no eviction, and the version is not broken
@@ -61,26 +61,33 @@ func (n *Node) startedOnFullGPU(now time.Time, sb *sandboxState, ev *Event, out 
 	if victim := n.gpuVictim(now, sb); victim != nil {
 		return n.restartInPlaceOf(now, sb, victim, out)
 	}
-	if len(copies) > 0 { // one of them may have got the memory, and otherwise the backoff stops further ones
+	if len(copies) > 0 && !n.failures.persist(sb.starting) { // one of the later copies may have got the memory
 		n.failures.add(now, sb.starting, ev.Outcome, ev.Code, ev.Err)
 		return n.queueCalls(now, sb, ev, out)
 	}
 	runs := slices.Clone(sb.runs)
 	if slices.ContainsFunc(runs, (*run).isAwaited) { // otherwise each queued call would repeat this start
-		for _, r := range n.order {
-			if r.phase == phaseQueued && r.fnKey == sb.fnKey {
-				runs = append(runs, r)
-			}
-		}
+		runs = n.waitingFor(sb)
 	}
 	return n.startFailed(now, sb, runs, ev, out)
 }
 
-// serving returns the sandboxes of a version that are starting, or will take further calls.
-func (n *Node) serving(fnKey string) []*sandboxState {
+// copies returns the sandboxes of a version that a call can wait for. A draining one counts, since it frees its memory.
+func (n *Node) copies(fnKey, digest string) []*sandboxState {
 	return slices.DeleteFunc(slices.Clone(n.pool.byFunction[fnKey]), func(s *sandboxState) bool {
-		return !s.begun || s.health.draining || s.discard
+		return !s.begun || s.discard || s.digest != digest
 	})
+}
+
+// waitingFor returns the calls of sb, and the queued calls of its version.
+func (n *Node) waitingFor(sb *sandboxState) []*run {
+	runs := slices.Clone(sb.runs)
+	for _, r := range n.order {
+		if r.phase == phaseQueued && r.fnKey == sb.fnKey {
+			runs = append(runs, r)
+		}
+	}
+	return runs
 }
 
 // queueCalls lets the calls of sb, whose start has failed, wait for another sandbox. They lend their slots meanwhile.
@@ -111,7 +118,7 @@ func (n *Node) resumeQueued(now time.Time, out []Action) []Action {
 		if !isQueued(r) {
 			continue
 		}
-		if n.warmFor(r) != nil || len(n.serving(r.fnKey)) == 0 {
+		if n.warmFor(r) != nil || len(n.copies(r.fnKey, r.m.Fn.Artifact)) == 0 {
 			r.phase = phaseStart
 			r.lent = false
 			out = n.report(n.claimAgain(now, r, out))
@@ -130,9 +137,8 @@ func (r *run) isAwaited() bool {
 // gpuVictim returns the sandbox to evict so that the failed start of sb can be retried, or nil.
 func (n *Node) gpuVictim(now time.Time, sb *sandboxState) *sandboxState {
 	last := n.gpuEvictions[sb.starting.Fingerprint()]
-	isPaused := now.Sub(last.at) < last.pause
-	mayEvict := func(r *run) bool { return r.isAwaited() && (!isPaused || r.evicted) }
-	if !slices.ContainsFunc(sb.runs, mayEvict) {
+	isPaused := now.Sub(last.at) < last.pause && !slices.ContainsFunc(n.waitingFor(sb), hasEvicted)
+	if isPaused || !slices.ContainsFunc(sb.runs, (*run).isAwaited) {
 		return nil
 	}
 	candidates := slices.DeleteFunc(slices.Clone(n.pool.all), func(s *sandboxState) bool {
@@ -148,7 +154,7 @@ func (n *Node) restartInPlaceOf(now time.Time, sb, victim *sandboxState, out []A
 	runs := slices.Clone(sb.runs)
 	fingerprint := sb.starting.Fingerprint()
 	pause := n.gpuEvictions[fingerprint].pause
-	if !slices.ContainsFunc(runs, hasEvicted) {
+	if !slices.ContainsFunc(n.waitingFor(sb), hasEvicted) {
 		pause = min(max(4*pause, minGPUPause), maxGPUPause)
 	}
 	n.gpuEvictions[fingerprint] = gpuEviction{now, pause}

@@ -202,6 +202,60 @@ func TestABurstOnAFullGPUEvictsForOneCopy(t *testing.T) {
 	}
 }
 
+func TestABurstEvictsAsMuchAsOneCallWould(t *testing.T) {
+	b := newGPUBed(t)
+	b.call("f", "no module", 9) // prepares its artifact
+	b.run("x", "f", onGPU)
+	b.run("y", "f", onGPU)
+	b.failStart("x") // evicts a
+	b.failStart("x") // waits for y
+	b.failStart("y") // evicts b
+	start := b.want(ActStart).Sandbox
+	b.step(Event{Kind: EvStarted, Sandbox: start})
+	for _, id := range []string{"y", "x"} {
+		if c := b.finish(id, start); c.Outcome != api.OutcomeOK {
+			t.Errorf("completion %+v", c)
+		}
+	}
+}
+
+func TestASteadyLoadDoesNotPileUpBehindAModelThatNeverFits(t *testing.T) {
+	b := newGPUBed(t)
+	b.call("f", gpuFull, 9) // evicts all that it can
+	async := func(m *wire.Run) { m.Call.Async = true }
+	b.run("0", "f", onGPU, async)
+	for i := range 20 { // a later copy starts whenever one fails
+		b.now = b.now.Add(3 * time.Second)
+		b.run(fmt.Sprint("k", i), "f", onGPU, async)
+		oldest := slices.IndexFunc(b.n.order, func(r *run) bool { return r.phase == phaseStart })
+		b.failStart(b.n.order[oldest].m.Call.ID)
+	}
+	if len(b.n.order) != 1 {
+		t.Errorf("%d calls are left, want only the one whose sandbox starts", len(b.n.order))
+	}
+}
+
+func TestAQueuedCallWaitsForTheMemoryOfADrainingSandbox(t *testing.T) {
+	b := newGPUBed(t)
+	shared := func(m *wire.Run) { m.Fn.Concurrency = 2 }
+	b.run("1", "f", onGPU, shared)
+	draining := b.up("f")
+	b.run("2", "f", onGPU, shared)
+	b.run("3", "f", onGPU, shared)
+	b.failStart("3")
+	b.step(Event{
+		Kind: EvExecuted, ID: "1", Sandbox: draining, Outcome: api.OutcomeFunctionError, Code: api.CodeFunction,
+		Result: []byte("CUDA error: device-side assert triggered"),
+	})
+	if start := b.find(ActStart); start != nil {
+		t.Fatalf("%v while the old sandbox holds the memory", start)
+	}
+	b.finish("2", draining)
+	if start := b.want(ActStart); start.Run.Call.ID != "3" || !start.GPUFull {
+		t.Errorf("%v", start)
+	}
+}
+
 func TestAStickyCUDAErrorReplacesTheSandboxEachTime(t *testing.T) {
 	const sticky = "AcceleratorError: CUDA error: device-side assert triggered"
 	for name, c := range map[string]struct {
