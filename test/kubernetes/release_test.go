@@ -165,6 +165,8 @@ func TestCompatReleaseSurvivesChanges(t *testing.T) {
 // All servers restart at once, as after an outage of the Kubernetes cluster. Each must become ready again, with the
 // default timeouts.
 func (r *release) allServersReturnAtNewAddresses() {
+	// If a pod is replaced while kubectl deletes it, kubectl waits in vain for the end of its successor.
+	r.Must("kubectl -n rubato rollout status statefulset/rubato-server --timeout 2m")
 	r.Must("kubectl -n rubato delete pods -l app.kubernetes.io/component=server --timeout 90s")
 	r.Must("kubectl -n rubato wait --for create --timeout 90s pod/rubato-server-{0,1,2}")
 	r.Must("kubectl -n rubato wait --for condition=Ready --timeout 2m pod/rubato-server-{0,1,2}")
