@@ -1,6 +1,7 @@
 package nodeagent
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -50,6 +51,11 @@ func (all gpuEvictions) expire(now time.Time) {
 	maps.DeleteFunc(all, func(_ uint64, e gpuEviction) bool { return now.Sub(e.at) >= 2*maxGPUPause })
 }
 
+// lastGPURound bounds how long calls wait for later copies, of which a steady load always starts another. When a
+// version's oldest start runs out of memory, the copies that are starting then form round 1, since one of them may hold
+// the memory. Those that begin afterwards form round 2. If their oldest fails too, the version does not fit.
+const lastGPURound = 2
+
 // startedOnFullGPU handles a start that has run out of GPU memory.
 func (n *Node) startedOnFullGPU(now time.Time, sb *sandboxState, ev *Event, out []Action) []Action {
 	copies := slices.DeleteFunc(n.copies(sb.fnKey, sb.digest), func(s *sandboxState) bool { return s == sb })
@@ -61,8 +67,10 @@ func (n *Node) startedOnFullGPU(now time.Time, sb *sandboxState, ev *Event, out 
 	if victim := n.gpuVictim(now, sb); victim != nil {
 		return n.restartInPlaceOf(now, sb, victim, out)
 	}
-	if len(copies) > 0 && !n.failures.persist(sb.starting) { // one of the later copies may have got the memory
-		n.failures.add(now, sb.starting, ev.Outcome, ev.Code, ev.Err)
+	if len(copies) > 0 && sb.gpuRound < lastGPURound { // one of the later copies may have got the memory
+		for _, s := range copies {
+			s.gpuRound = cmp.Or(s.gpuRound, sb.gpuRound+1)
+		}
 		return n.queueCalls(now, sb, ev, out)
 	}
 	runs := slices.Clone(sb.runs)
@@ -83,7 +91,7 @@ func (n *Node) copies(fnKey, digest string) []*sandboxState {
 func (n *Node) waitingFor(sb *sandboxState) []*run {
 	runs := slices.Clone(sb.runs)
 	for _, r := range n.order {
-		if r.phase == phaseQueued && r.fnKey == sb.fnKey {
+		if r.phase == phaseQueued && r.fnKey == sb.fnKey && r.m.Fn.Artifact == sb.digest {
 			runs = append(runs, r)
 		}
 	}

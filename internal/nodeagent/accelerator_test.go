@@ -229,9 +229,35 @@ func TestASteadyLoadDoesNotPileUpBehindAModelThatNeverFits(t *testing.T) {
 		b.run(fmt.Sprint("k", i), "f", onGPU, async)
 		oldest := slices.IndexFunc(b.n.order, func(r *run) bool { return r.phase == phaseStart })
 		b.failStart(b.n.order[oldest].m.Call.ID)
+		if len(b.n.order) > 3 {
+			t.Fatalf("%d calls wait after %d failed starts", len(b.n.order), i+1)
+		}
 	}
-	if len(b.n.order) != 1 {
-		t.Errorf("%d calls are left, want only the one whose sandbox starts", len(b.n.order))
+}
+
+func TestABurstWaitsForItsLastCopyAlsoAfterAnOutage(t *testing.T) {
+	b := newGPUBed(t)
+	for range 6 {
+		b.call("f", gpuFull, 9)
+		b.now = b.now.Add(maxBackoff)
+	}
+	for _, id := range []string{"w", "x", "y"} {
+		b.run(id, "f", onGPU)
+	}
+	loading := b.want(ActStart).Sandbox
+	b.failStart("w")
+	b.run("z", "f", onGPU) // in the slot that w has lent
+	if c := b.find(ActComplete); c != nil {
+		t.Fatalf("completion %+v while a copy loads", c.Completion)
+	}
+	b.now = b.now.Add(maxBackoff)
+	b.failStart("x")
+	b.failStart("z")
+	b.step(Event{Kind: EvStarted, Sandbox: loading})
+	for _, id := range []string{"y", "w", "x", "z"} {
+		if c := b.finish(id, loading); c.Outcome != api.OutcomeOK {
+			t.Errorf("completion %+v", c)
+		}
 	}
 }
 

@@ -53,12 +53,6 @@ func (all startFailures) add(now time.Time, fn *api.Function, o api.Outcome, cod
 	}
 }
 
-// persist reports whether fn has kept failing until its backoff has reached the maximum.
-func (all startFailures) persist(fn *api.Function) bool {
-	f := all[fn.SandboxKey()]
-	return f != nil && f.fingerprint == fn.Fingerprint() && f.backoff == maxBackoff
-}
-
 func (all startFailures) expire(now time.Time) {
 	maps.DeleteFunc(all, func(_ string, f *startFailure) bool { return now.Sub(f.retryAt) >= failureTTL })
 }
