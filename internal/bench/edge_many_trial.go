@@ -81,7 +81,7 @@ func (t *manyTrial) replay(ctx context.Context, arrivals []Arrival) []Call {
 
 // start starts the hub and the sites. When it returns, all have the functions, and none has run them.
 func (t *manyTrial) start(ctx context.Context, sites []string, loads []*Load) error {
-	t.client.hc = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns}}
+	t.client.hc = newHTTPClient()
 	port, err := freeport.Port()
 	if err != nil {
 		return err

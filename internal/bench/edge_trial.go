@@ -91,7 +91,7 @@ func (t *edgeTrial) run(ctx context.Context, seed uint64, warmUp, duration time.
 	defer func() { err = errors.Join(err, t.stop(), os.RemoveAll(dir)) }()
 	t.token = crand.Text()
 	c := &Client{
-		hc:     &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns}},
+		hc:     newHTTPClient(),
 		tokens: map[string]string{edgeTenant: t.token},
 	}
 	defer c.hc.CloseIdleConnections()

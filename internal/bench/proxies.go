@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"math/rand/v2"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -231,7 +230,7 @@ const maxWarmUp = 15 * time.Second
 // run starts all systems, and calls load with a client whose gateways are Rubato and then each rival.
 func (t *webTrial) run(ctx context.Context, load func(*Client)) (_ HostCPU, err error) {
 	t.progress(0)
-	client := &Client{hc: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns}}}
+	client := &Client{hc: newHTTPClient()}
 	if t.processes, err = newProcesses(client.hc); err != nil {
 		return HostCPU{}, err
 	}

@@ -34,6 +34,13 @@ type Testbed struct {
 // maxIdleConns is the number of connections that a Client keeps to each gateway. It is above the number of callers.
 const maxIdleConns = 1024
 
+// newHTTPClient returns a client that closes an idle connection before a gateway does, at 60 s. Otherwise a call at
+// that moment would be lost.
+func newHTTPClient() *http.Client {
+	transport := &http.Transport{MaxIdleConnsPerHost: maxIdleConns, IdleConnTimeout: 50 * time.Second}
+	return &http.Client{Transport: transport}
+}
+
 // Run starts a cluster with the options that configure sets, deploys the workload, calls use, and stops the cluster.
 // Unless configure switches authentication off, each tenant gets an operator's token.
 func (t *Testbed) Run(ctx context.Context, configure func(*daemons.Options), use func(*Client) error) (err error) {
@@ -46,7 +53,7 @@ func (t *Testbed) Run(ctx context.Context, configure func(*daemons.Options), use
 	auth := &opts.Zone.Gateway
 	auth.Auth = "on"
 	configure(&opts)
-	hc := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxIdleConns}}
+	hc := newHTTPClient()
 	c := &Client{hc: hc, tokens: map[string]string{}}
 	for _, l := range t.Loads {
 		if auth.Auth == "on" && c.tokens[l.Tenant] == "" {
