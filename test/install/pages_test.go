@@ -75,18 +75,17 @@ func TestIntegrationEdgeSiteAsDocumented(t *testing.T) {
 	trySites(t, "edge.md", "--joined-sites 1")
 }
 
+// The tests with regions run alone. Under the race detector, three such clusters starve each other on two cores, and a
+// region's gateway then gets no reply from the hub in time.
 func TestIntegrationRegionsAsDocumented(t *testing.T) {
-	t.Parallel()
 	trySites(t, "regions.md", "--regions 3")
 }
 
 func TestIntegrationRolloutsAsDocumented(t *testing.T) {
-	t.Parallel()
 	trySites(t, "rollouts.md", "--regions 2")
 }
 
 func TestIntegrationChaosAsDocumented(t *testing.T) {
-	t.Parallel()
 	trySites(t, "chaos.md", "--regions 2", "try-it-2")
 }
 
