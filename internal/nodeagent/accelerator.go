@@ -53,7 +53,7 @@ func (all gpuEvictions) expire(now time.Time) {
 
 // lastGPURound bounds how long calls wait for later copies, of which a steady load always starts another. When a
 // version's oldest start runs out of memory, the copies that are starting then form round 1, since one of them may hold
-// the memory. Those that begin afterwards form round 2. If their oldest fails too, the version does not fit.
+// the memory. Those that begin afterwards form round 2. If their oldest fails too, the waiting calls fail.
 const lastGPURound = 2
 
 // startedOnFullGPU handles a start that has run out of GPU memory.
