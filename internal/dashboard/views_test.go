@@ -224,7 +224,7 @@ func TestIntegrationFunctionIsCalledAndRolledBack(t *testing.T) {
 			view.innerText.includes("Recommended memory: 192 MB") && view.innerText.includes("800 ms"));
 		view.querySelector("textarea").value = "hello";
 		button("Send").click();
-		await until(() => view.querySelector(".notice.error"));
+		await until(() => [...view.querySelectorAll(".notice.error")].some(n => n.innerText.includes("owned")));
 		button("Roll back to version 1").click();
 		await until(() => button("Roll back")).then(b => b.click());
 		const failed = await until(() => document.getElementById("notices").innerText);
